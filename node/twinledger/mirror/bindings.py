@@ -14,7 +14,7 @@ from twinledger.core.twins.private.contracts import series_at
 from twinledger.core.twins.records import TwinRecord
 from twinledger.core.twins.rules import binding, old_data, progress, records
 from twinledger.core.twins.rules.deciding import leaf_keys
-from twinledger.core.twins.rules.definitions import Second
+from twinledger.core.twins.rules.definitions import Edition2Clauses
 from twinledger.core.twins.rules.watching import due_us
 from twinledger.mirror.causes import disclosure
 from twinledger.mirror.database import schema
@@ -139,7 +139,7 @@ def _reads_inputs(view: View, twin_id: str, version: RuleVersion) -> bool:
 
 
 def _pending(
-    view: View, twin: TwinRecord, version: str, second: Second, *, is_followed: bool
+    view: View, twin: TwinRecord, version: str, second: Edition2Clauses, *, is_followed: bool
 ) -> PendingFiring | None:
     rule = records.split_version_name(version)[0]
     raw = view.state.get(progress.watch_key(twin.twin_id, rule))

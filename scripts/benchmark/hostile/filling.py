@@ -11,7 +11,7 @@ import click
 from scripts.benchmark.chain import ADMIN, BLOCK_US, TIME_US, Chain, admin_of
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind
-from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.plan import agreed_terms_hash
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.consortium.members import load_consortium
 from twinledger.core.consortium.rules import MEMBERS_MAX
@@ -100,7 +100,7 @@ def extending(model_id: str, *parents: str) -> Operation:
 
 def ground_now(chain: Chain) -> bytes:
     """Returns the ground of a new proposal."""
-    return ground_of(load_consortium(chain.stores.chain), load_protocol(chain.stores.chain))
+    return agreed_terms_hash(load_consortium(chain.stores.chain), load_protocol(chain.stores.chain))
 
 
 def signed(

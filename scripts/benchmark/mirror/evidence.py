@@ -15,7 +15,7 @@ from twinledger.client import operations as op
 from twinledger.client.rule_text import parse_rule
 from twinledger.consensus import EntryKind
 from twinledger.core.consortium.governance.changes import ChangeProtocol
-from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.plan import agreed_terms_hash
 from twinledger.core.consortium.governance.proposals import find_proposal
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.consortium.members import load_consortium
@@ -77,7 +77,10 @@ def _together(
 
 def _upgrade(chain: Chain, writer: Writer) -> None:
     state = chain.stores.chain
-    ground, change = ground_of(load_consortium(state), load_protocol(state)), ChangeProtocol(3, 4)
+    ground, change = (
+        agreed_terms_hash(load_consortium(state), load_protocol(state)),
+        ChangeProtocol(3, 4),
+    )
     _together(chain, writer, NAMES[:1], op.propose(ground, change))
     proposal = find_proposal(state, 1)
     vote = op.vote(1, proposal.plan if proposal else b"", approve=True)

@@ -15,7 +15,7 @@ from twinledger.client import operations as op
 from twinledger.client.rule_text import parse_rule
 from twinledger.consensus import EntryKind
 from twinledger.core.consortium.governance.changes import ChangeProtocol
-from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.plan import agreed_terms_hash
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.consortium.members import load_consortium
 from twinledger.core.execution.results import Execution
@@ -44,7 +44,7 @@ class _Ledger:
         self._chain, self._writer = chain, writer
         self._store(genesis_block(chain.genesis))
         state = chain.stores.chain
-        ground = ground_of(load_consortium(state), load_protocol(state))
+        ground = agreed_terms_hash(load_consortium(state), load_protocol(state))
         self.write([op.propose(ground, ChangeProtocol(2, chain.height + 2))])
 
     def write(self, operations: Sequence[op.Operation]) -> None:

@@ -11,7 +11,7 @@ from twinledger.client import operations as op
 from twinledger.consensus import EntryKind
 from twinledger.core.consortium.governance import protocol
 from twinledger.core.consortium.governance.changes import ChangeProtocol
-from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.plan import agreed_terms_hash
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.consortium.members import load_consortium
 from twinledger.core.execution.prepare import prepare
@@ -49,7 +49,7 @@ def use_newest_protocol(chain: Chain) -> None:
     """Has the chain's only member vote for the protocol of new ledgers."""
     state = chain.stores.chain
     if (version := _PROTOCOL) > 1:
-        ground = ground_of(load_consortium(state), load_protocol(state))
+        ground = agreed_terms_hash(load_consortium(state), load_protocol(state))
         append(chain, [op.propose(ground, ChangeProtocol(version, chain.height + 2))])
         if load_protocol(state).version != version:
             raise click.ClickException(f"the vote for protocol {version} did not pass")

@@ -11,7 +11,7 @@ from twinledger.core.consortium.configuration import CONFIGURATION_KEY, agreed_n
 from twinledger.core.consortium.files.genesis import Genesis, build
 from twinledger.core.consortium.files.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join
 from twinledger.core.consortium.governance.changes import AdmitMember, Change, RemoveMember
-from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.plan import agreed_terms_hash
 from twinledger.core.consortium.governance.proposals import Proposal, find_proposal
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.consortium.identities import endorse_admin, find_identity
@@ -107,7 +107,7 @@ class World:
 
     @property
     def ground(self) -> bytes:
-        return ground_of(self.consortium, load_protocol(self))
+        return agreed_terms_hash(self.consortium, load_protocol(self))
 
     def proposal(self, number: int) -> Proposal:
         proposal = find_proposal(self, number)

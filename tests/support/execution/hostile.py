@@ -62,7 +62,7 @@ from twinledger.core.consortium.files.genesis import Genesis, build
 from twinledger.core.consortium.files.join_file import JoinFile
 from twinledger.core.consortium.files.join_file import signed_bytes as join_message
 from twinledger.core.consortium.files.signed_file import SignatureLine, SignedFile, sorted_lines
-from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.plan import agreed_terms_hash
 from twinledger.core.consortium.governance.proposals import Proposal, Status, count, find_proposal
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.consortium.identities import IdentityRecord, endorse_admin, find_identity
@@ -150,7 +150,7 @@ def copied(chain: Chain) -> Chain:
 
 def ground(chain: Chain) -> bytes:
     """What a proposal made now rests on."""
-    return ground_of(load_consortium(chain.state), load_protocol(chain.state))
+    return agreed_terms_hash(load_consortium(chain.state), load_protocol(chain.state))
 
 
 def removing(name: str) -> dict[str, Any]:

@@ -7,7 +7,7 @@ from tests.support.execution.hostile import proposal_of
 from tests.support.ledger.wire import create, set_, update
 from twinledger.client.operations import propose, vote
 from twinledger.core.consortium.governance.changes import Change
-from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.plan import agreed_terms_hash
 from twinledger.core.consortium.governance.proposals import count
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.consortium.members import load_consortium
@@ -28,7 +28,7 @@ UNKNOWN_FIELD = bytes.fromhex("980601")  # field 99, a varint
 
 
 def proposing(chain: Chain, change: Change, by: Signer = UTILITY) -> bytes:
-    ground = ground_of(load_consortium(chain.state), load_protocol(chain.state))
+    ground = agreed_terms_hash(load_consortium(chain.state), load_protocol(chain.state))
     return chain.sign(propose(ground, change), by=[by])
 
 

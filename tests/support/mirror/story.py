@@ -24,7 +24,7 @@ from tests.support.mirror.mirrored import certified
 from tests.support.twins.build import model, prop
 from twinledger.client import operations as op
 from twinledger.core.consortium.governance.changes import ChangeRules
-from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.plan import agreed_terms_hash
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.consortium.members import load_consortium
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -102,7 +102,7 @@ def _transactions(chain: Chain) -> Iterator[list[bytes]]:
         sign(op.retire_twin("meter-1", successor="meter-2")),
         sign(op.transfer_twin("meter-3", "maker"), by=(UTILITY, MAKER)),
     ]
-    ground = ground_of(load_consortium(chain.state), load_protocol(chain.state))
+    ground = agreed_terms_hash(load_consortium(chain.state), load_protocol(chain.state))
     yield [
         sign(op.propose(ground, ChangeRules((), (("max_authors", 9),)))),
         sign(op.update_twin("tank", set={"level": 3}), op.update_twin("tank", set={"level": 4})),

@@ -25,7 +25,7 @@ TWIN_WORK: Final = 1_000
 """The cost of one twin's ground: a largest policy, fleet and model, and its rules."""
 
 
-def ground_of(state: StateView, twin_ids: Iterable[TwinId], salt: bytes) -> bytes:
+def twin_terms_hash(state: StateView, twin_ids: Iterable[TwinId], salt: bytes) -> bytes:
     """Returns the ground of an approval with these twins and this salt."""
     ground = domains.domain_hash(domains.APPROVAL_GROUND, salt)
     for twin_id in twin_ids:
@@ -56,7 +56,7 @@ def outdated(state: StateView, approval: ApprovalRecord, time_us: int) -> str:
     """Returns why an open approval cannot be executed any more; empty if it can."""
     if signer_of(state, approval.asked, time_us) is None:
         return f"{approval.asked.identity}, who asked, can no longer sign with the same key"
-    if ground_of(state, approval.twins, approval.salt) != approval.ground:
+    if twin_terms_hash(state, approval.twins, approval.salt) != approval.ground:
         twins = approval.twins[0] if len(approval.twins) == 1 else "one of its twins"
         if any(state.get(custody_key(each)) is not None for each in approval.twins):
             return f"the custody, owner, model, access rules or rules of {twins} have changed"

@@ -20,7 +20,7 @@ from twinledger.core.proofs.wording.catalogue import describe
 from twinledger.core.twins.operations.registry import observed_at_us
 from twinledger.core.twins.rules import old_data, records
 from twinledger.core.twins.rules.deciding import NOTICES
-from twinledger.core.twins.rules.definitions import Definition, RuleKind, Second
+from twinledger.core.twins.rules.definitions import Definition, Edition2Clauses, RuleKind
 from twinledger.core.twins.rules.printing import print_condition, print_expression
 from twinledger.mirror.causes import matching
 from twinledger.mirror.causes.answers import ExplainedFiring, FiringEffect, RuleInput
@@ -182,7 +182,7 @@ class _Transaction:
         updates = self._earlier(row) if updates is None else updates
         return Scene(self.view, self._definition(row), row.twin_id, position, updates, settled)
 
-    def _derived(self, row: Row[Any], scene: Scene, second: Second) -> Values:
+    def _derived(self, row: Row[Any], scene: Scene, second: Edition2Clauses) -> Values:
         values = _at_end(scene)
         if row.failed and second.terms.binds:  # it may fail after its turn, if it is overwritten
             count = len([*takewhile(self._is_derived, reversed(scene.updates))])
@@ -194,7 +194,7 @@ class _Transaction:
         author = update.origin.authors[0]
         return names.is_rule_version(author) and not is_when(author, self.definition_of)
 
-    def _matches(self, row: Row[Any], second: Second) -> dict[int, Match]:
+    def _matches(self, row: Row[Any], second: Edition2Clauses) -> dict[int, Match]:
         """Returns, by position, what a `when` read at each of its firings for a row's twin."""
         shared = ("height", "transaction_index", "twin_id", "rule")
         query = select(schema.firings).filter_by(**{each: getattr(row, each) for each in shared})
@@ -257,7 +257,9 @@ def _condition(definition: Definition) -> str:
     return print_expression(definition.expression.to_message())
 
 
-def _marked(view: View, cause: CorrectedCause, why: _Why, second: Second) -> CorrectedCause:
+def _marked(
+    view: View, cause: CorrectedCause, why: _Why, second: Edition2Clauses
+) -> CorrectedCause:
     """Marks a sample of the duration, and the last before it; the last two if it reads `before`."""
     change, from_us = cause.correction, why.time_us - second.duration_us
     if change.time_us > why.time_us:  # a sample of the future fires with the time of its block

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from twinledger.core.ledger.errors import Code, suppress_codes
 from twinledger.core.twins.rules.deciding import Budget
-from twinledger.core.twins.rules.definitions import Second
+from twinledger.core.twins.rules.definitions import Edition2Clauses
 from twinledger.core.twins.rules.evaluating import MISSING
 from twinledger.core.twins.rules.expressions import RELATED
 from twinledger.core.twins.rules.watching import late_gap_us
@@ -63,7 +63,7 @@ def became_true(scene: Scene) -> bool | None:
 
 
 def of_when(
-    scene: Scene, second: Second, acts: Sequence[Recorded], *, may_owe: bool
+    scene: Scene, second: Edition2Clauses, acts: Sequence[Recorded], *, may_owe: bool
 ) -> list[Match]:
     """Returns what a `when` read at each act. If it `may_owe` a command, one may only send that."""
     possible: list[list[_Point]] = [[] for _ in acts]
@@ -81,7 +81,7 @@ def of_when(
 class _Points:
     """The points of one scene, in the order in which the ledger's `Watcher` comes to them."""
 
-    def __init__(self, scene: Scene, second: Second, *, has_failed: bool) -> None:
+    def __init__(self, scene: Scene, second: Edition2Clauses, *, has_failed: bool) -> None:
         self._scene, self._second, self._has_failed = scene, second, has_failed
         self._late, self._fresh = (scene.samples(second, are_late=it) for it in (True, False))
         self._past, self._is_corrected = scene.past(), scene.is_corrected

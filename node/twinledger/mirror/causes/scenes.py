@@ -13,7 +13,7 @@ from twinledger.core.ledger.receipt import EventKind
 from twinledger.core.twins.change import Detail
 from twinledger.core.twins.operations.registry import read_operation
 from twinledger.core.twins.rules.deciding import Budget, Read, as_failure, is_true, time_of_cause
-from twinledger.core.twins.rules.definitions import Definition, Second
+from twinledger.core.twins.rules.definitions import Definition, Edition2Clauses
 from twinledger.core.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.core.twins.rules.expressions import HAD, RELATED, own_paths, path_in_twin
 from twinledger.core.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
@@ -105,7 +105,7 @@ class Scene:
         moments.is_resting = is_resting
         return self._moment(self.now_us, moments.read)
 
-    def samples(self, second: Second, *, are_late: bool) -> list[Moment]:
+    def samples(self, second: Edition2Clauses, *, are_late: bool) -> list[Moment]:
         """Returns the ledger's moments of the late samples, or of the others."""
         moments, result = Moments(self._reader(1), self._reader(0), self.budget), []
         moments.add(second, self._arrivals())

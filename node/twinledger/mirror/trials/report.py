@@ -13,7 +13,7 @@ from twinledger.core.ledger.untrusted import shortened
 from twinledger.core.proofs.wording.catalogue import describe
 from twinledger.core.proofs.wording.phrases import moment, plural
 from twinledger.core.twins.rules import old_data
-from twinledger.core.twins.rules.definitions import ActionKind, RuleKind, Second
+from twinledger.core.twins.rules.definitions import ActionKind, Edition2Clauses, RuleKind
 from twinledger.mirror.episodes.conditions import Condition, is_sampled
 from twinledger.mirror.episodes.pieces import END_US, Episode, State
 from twinledger.mirror.episodes.sources import PRUNED
@@ -206,7 +206,7 @@ class Report:
             twins = plural(len(self.totals), "twin")
             yield f"The episodes add up to the rule's total on {twins}{some} {times}."
 
-    def _clocks(self, second: Second) -> Iterator[str]:
+    def _clocks(self, second: Edition2Clauses) -> Iterator[str]:
         reads_now = self.condition.reads_now
         measured = " and ".join(["silence"] * bool(second.silent) + ["`now`"] * reads_now)
         if self.by_episodes:
@@ -231,7 +231,7 @@ class Report:
                 " ones. The ledger judges those apart from the samples around them."
             )
 
-    def _assumptions(self, second: Second) -> Iterator[str]:
+    def _assumptions(self, second: Edition2Clauses) -> Iterator[str]:
         rule = self.condition.rule
         if second.is_timed:
             yield (

@@ -22,7 +22,7 @@ from twinledger.core.twins.operations.exposure import path_of
 from twinledger.core.twins.operations.registry import read_operation
 from twinledger.core.twins.rules import deciding, old_data, planning
 from twinledger.core.twins.rules.deciding import Read
-from twinledger.core.twins.rules.definitions import Second
+from twinledger.core.twins.rules.definitions import Edition2Clauses
 from twinledger.core.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.core.twins.rules.expressions import HAD
 from twinledger.core.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
@@ -120,7 +120,7 @@ class Turn:
             raise EvaluationError(value.reason)
         return value
 
-    def when(self, second: Second) -> None:
+    def when(self, second: Edition2Clauses) -> None:
         """Decides a `when` of the second edition."""
         step, watch, moments = self.step, self._case.watch, self._moments
         watcher = self._watcher(second)
@@ -137,7 +137,7 @@ class Turn:
                 self._case.counts.stayed_true += self._case.includes(step.time_us)
 
     def _failing_moment(
-        self, second: Second, arrivals: dict[str, Arrivals], reason: str
+        self, second: Edition2Clauses, arrivals: dict[str, Arrivals], reason: str
     ) -> tuple[int, Read]:
         """Returns the time and values of the first sample that gives a reason, or of the end."""
         budget = deciding.transaction_budget(self._case.limits)
@@ -189,7 +189,7 @@ class Turn:
         self.fire(time_us, self._moments.read)
         watch.fired_us = watch.fired_us if self.acts[-1].reason else time_us
 
-    def after_effects(self, second: Second) -> None:
+    def after_effects(self, second: Edition2Clauses) -> None:
         """Follows a rule's effects. They end a run and begin none, which the ledger reports."""
         watcher, past = self._watcher(second), self.past()
         is_lost = second.reads_before or not second.is_timed  # else a trigger makes up for it
@@ -247,7 +247,7 @@ class Turn:
         self._moments.end()
         self._add(OutcomeKind.REJECTED, self.step.time_us, self._moments.read, error.summary)
 
-    def _watcher(self, second: Second) -> Watcher:
+    def _watcher(self, second: Edition2Clauses) -> Watcher:
         # A replay leaves nothing out for its age, so no later sample may make up for anything.
         protocol = self._case.protocol if second.silent else Feature.SECOND_EDITION.since
         return Watcher(self._rule, second, self, self.step.now_us, self.budget, protocol)

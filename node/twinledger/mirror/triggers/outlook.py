@@ -11,7 +11,7 @@ from twinledger.core.execution.faults import OwnState
 from twinledger.core.execution.results import JudgedState
 from twinledger.core.execution.rules.book import ActiveRule, Changed, RuleBook, decode_version
 from twinledger.core.execution.rules.inputs import Inputs
-from twinledger.core.execution.rules.turn import Bound, Turn
+from twinledger.core.execution.rules.turn import Turn, TwinWithRules
 from twinledger.core.ledger.canonical import INT_MAX
 from twinledger.core.ledger.names import TwinId
 from twinledger.core.ledger.state import Overlay, StateView
@@ -25,7 +25,7 @@ from twinledger.core.twins.records import TwinRecord
 from twinledger.core.twins.rules import records
 from twinledger.core.twins.rules.binding import binding_rules
 from twinledger.core.twins.rules.deciding import Budget, Read, transaction_budget
-from twinledger.core.twins.rules.definitions import Definition, Second
+from twinledger.core.twins.rules.definitions import Definition, Edition2Clauses
 from twinledger.core.twins.rules.expressions import Node
 from twinledger.core.twins.rules.moments import at_rest
 from twinledger.core.twins.rules.progress import FanOut, find_fan_out
@@ -137,14 +137,14 @@ class Outlooks:
         return outlook
 
     def _take_turn(
-        self, twin: TwinRecord, rule: ActiveRule, second: Second, outlook: Outlook
+        self, twin: TwinRecord, rule: ActiveRule, second: Edition2Clauses, outlook: Outlook
     ) -> None:
         """Fills in the outlook of a timed rule. What its turn writes is thrown away."""
         state, now_us, budget = self._before, self._now_us, transaction_budget(self._limits)
         targets = [tallies.only_target(state, twin.twin_id, it) for it in second.relationships]
         outlook.targets = tuple(filter(None, targets))
         access = charged_access(state, twin, now_us, budget)
-        bound = Bound(Changed(twin, [rule.name], 0, False), [rule], access, [])
+        bound = TwinWithRules(Changed(twin, [rule.name], 0, False), [rule], access, [])
         turn = Turn(self._own, self._context, budget, (state, Overlay(state)), bound, rule, second)
         if turn.take():
             outlook.at_us = now_us

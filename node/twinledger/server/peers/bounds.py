@@ -64,29 +64,29 @@ _LARGE_PARTS_MAX: Final = 5 * TRANSACTIONS_MAX
 """The parts of a whole block with its receipts and refusals, or of a complete twin."""
 
 
-class Bound(NamedTuple):
+class FieldRange(NamedTuple):
     """The allowed range of a field, from `least` to `most`.
 
     It applies to the size in bytes of a string or bytes field, the value of a number, or the length
-    of a repeated field. The elements of a repeated field are bounded by `each`, unless they are
-    messages.
+    of a repeated field. The elements of a repeated field are bounded by `element`, unless they
+    are messages.
     """
 
     least: int
     most: int
-    each: "Bound | None" = None
+    element: FieldRange | None = None
 
 
-def _exactly(size: int) -> Bound:
-    return Bound(size, size)
+def _exactly(size: int) -> FieldRange:
+    return FieldRange(size, size)
 
 
-def _up_to(most: int, each: Bound | None = None) -> Bound:
-    return Bound(0, most, each)
+def _up_to(most: int, element: FieldRange | None = None) -> FieldRange:
+    return FieldRange(0, most, element)
 
 
 _NUMBER: Final = _up_to(MAX_NUMBER - 1)
-_NAME: Final = Bound(1, _NAME_BYTES)
+_NAME: Final = FieldRange(1, _NAME_BYTES)
 _HASH: Final = _exactly(HASH_BYTES)
 _WITHIN_MESSAGE: Final = _up_to(ANSWER_BYTES_MAX)
 """Bounded only by the size of the message, which holds little else."""
@@ -95,19 +95,19 @@ _VOTE_SIGNATURE: Final = _up_to(SIGNATURE_BYTES_MAX)
 _QUORUM_PROOF: Final = _up_to(QUORUM_PROOF_BYTES_MAX)
 _PATH: Final = _up_to(MAX_HASHES * HASH_BYTES)
 
-BOUNDS: Final[Mapping[str, Bound]] = {
+BOUNDS: Final[Mapping[str, FieldRange]] = {
     "PeerHello.node_id": _NAME,
     "PeerHello.chain_id": _HASH,
     "PeerHello.signed_root": _up_to(ROOT_SIZE),
     "LeadershipCall.leader_id": _NAME,
     "CosignatureBatch.cosignatures": _up_to(COSIGNATURES_MAX),
-    "HeadCosignature.signer": Bound(1, 2 * _NAME_BYTES + 1),
-    "HeadCosignature.size": Bound(1, MAX_SIZE),
+    "HeadCosignature.signer": FieldRange(1, 2 * _NAME_BYTES + 1),
+    "HeadCosignature.size": FieldRange(1, MAX_SIZE),
     "HeadCosignature.root": _exactly(ROOT_SIZE),
     "HeadCosignature.timestamp_s": _up_to(MAX_TIMESTAMP_S),
     "HeadCosignature.signature": _exactly(SIGNATURE_SIZE),
     "ForwardTransactionsRequest.transactions": _up_to(
-        FORWARDED_MAX, each=_up_to(RANGES["max_transaction_bytes"][1])
+        FORWARDED_MAX, element=_up_to(RANGES["max_transaction_bytes"][1])
     ),
     "ForwardTransactionsResponse.refusals": _up_to(FORWARDED_MAX),
     "ForwardRefusal.position": _up_to(FORWARDED_MAX - 1),
@@ -122,7 +122,7 @@ BOUNDS: Final[Mapping[str, Bound]] = {
     "FetchSnapshotResponse.manifest": _WITHIN_MESSAGE,
     "FetchSnapshotResponse.manifest_part": _WITHIN_MESSAGE,
     "FetchSnapshotResponse.chunk": _WITHIN_MESSAGE,
-    "GetCertificatesResponse.changes": _up_to(CERTIFICATES_MAX, each=_CERTIFICATE),
+    "GetCertificatesResponse.changes": _up_to(CERTIFICATES_MAX, element=_CERTIFICATE),
     "GetCertificatesResponse.newest": _CERTIFICATE,
     "GetCertificatesResponse.recovery": _up_to(recovery.MAX_BYTES),
     "GetConsistencyResponse.first_root": _HASH,
@@ -130,11 +130,11 @@ BOUNDS: Final[Mapping[str, Bound]] = {
     "GetConsistencyResponse.path": _PATH,
     "GetExecutedResponse.path": _PATH,
     "Block.header": _up_to(_KEY_BYTES),
-    "Block.transactions": _up_to(TRANSACTIONS_MAX, each=_WITHIN_MESSAGE),
-    "Block.receipts": _up_to(TRANSACTIONS_MAX, each=_WITHIN_MESSAGE),
+    "Block.transactions": _up_to(TRANSACTIONS_MAX, element=_WITHIN_MESSAGE),
+    "Block.receipts": _up_to(TRANSACTIONS_MAX, element=_WITHIN_MESSAGE),
     "Block.refusals": _up_to(TRANSACTIONS_MAX),
     "Refusal.code": _NAME,
-    "GetStateRequest.keys": _up_to(KEYS_MAX, each=_up_to(_KEY_BYTES)),
+    "GetStateRequest.keys": _up_to(KEYS_MAX, element=_up_to(_KEY_BYTES)),
     "GetStateResponse.values": _up_to(KEYS_MAX),
     "StateValue.value": _WITHIN_MESSAGE,
     "StateValue.proof": _WITHIN_MESSAGE,
@@ -142,7 +142,7 @@ BOUNDS: Final[Mapping[str, Bound]] = {
     "StateLeaf.key": _WITHIN_MESSAGE,
     "StateLeaf.salt": _WITHIN_MESSAGE,
     "StateLeaf.record": _WITHIN_MESSAGE,
-    "ConsensusBatch.messages": Bound(1, MESSAGES_MAX),
+    "ConsensusBatch.messages": FieldRange(1, MESSAGES_MAX),
     "ConsensusMessage.sender": _NAME,
     "ConsensusMessage.recipient": _NAME,
     "VoteQuestion.proof": _QUORUM_PROOF,
@@ -163,7 +163,7 @@ BOUNDS: Final[Mapping[str, Bound]] = {
     "ContentReference.path": _up_to(_CONTENT_PATH_BYTES),
     "ContentReference.author": _up_to(_KEY_BYTES),
     "ContentReference.commitment": _HASH,
-    "StagedContent.readers": _up_to(READERS_MAX, each=_up_to(_KEY_BYTES)),
+    "StagedContent.readers": _up_to(READERS_MAX, element=_up_to(_KEY_BYTES)),
     "FetchContentResponse.header": _up_to(HEADER_BYTES_MAX),
     "FetchContentResponse.chunk": _up_to(CHUNK_BYTES),
     "GetContentStatusRequest.twin_id": _up_to(_KEY_BYTES),
@@ -183,7 +183,7 @@ BOUNDS: Final[Mapping[str, Bound]] = {
     "FetchEntriesRequest.collection": _up_to(_NAME_BYTES),
     "GetCollectionStatementRequest.collection": _up_to(_NAME_BYTES),
     "FetchSegmentResponse.chunk": _up_to(CHUNK_BYTES),
-    "FetchEntriesResponse.entries": _up_to(_PARTS_MAX, each=_up_to(_CONTENT_PATH_BYTES)),
+    "FetchEntriesResponse.entries": _up_to(_PARTS_MAX, element=_up_to(_CONTENT_PATH_BYTES)),
     "HolderStatement.body": _up_to(STATEMENT_BYTES_MAX),
     "HolderStatement.signature": _exactly(SIGNATURE_SIZE),
 }
@@ -207,8 +207,8 @@ class _Rules:
     """The bounds of one message type."""
 
     name: str
-    scalars: tuple[tuple[str, Size, Bound], ...]
-    repeated: tuple[tuple[str, Size, Bound], ...]
+    scalars: tuple[tuple[str, Size, FieldRange], ...]
+    repeated: tuple[tuple[str, Size, FieldRange], ...]
     messages: "dict[str, _Rules]"
     """The rules of the fields that hold messages, single or repeated."""
     alone: tuple[str, ...]
@@ -227,8 +227,8 @@ class _Rules:
         single = [field for field in kind.fields if field.message_type and not is_repeated(field)]
         return cls(
             kind.name,
-            tuple([each for field, each in bounded if not is_repeated(field)]),
-            tuple([each for field, each in bounded if is_repeated(field)]),
+            tuple([rule for field, rule in bounded if not is_repeated(field)]),
+            tuple([rule for field, rule in bounded if is_repeated(field)]),
             {f.name: cls.of(f.message_type) for f in kind.fields if f.message_type},
             tuple([field.name for field in single if field.containing_oneof is None]),
             tuple([group.name for group in kind.oneofs]),
@@ -250,14 +250,14 @@ class _Rules:
                 self.messages[chosen].check(getattr(message, chosen))
 
     def _check_repeated(self, message: Message) -> None:
-        for name, size, (least, most, each) in self.repeated:
+        for name, size, (least, most, element) in self.repeated:
             values = getattr(message, name)
             if not least <= len(values) <= most:
                 raise self._refusal(name, len(values), least, most)
-            if each is not None:
+            if element is not None:
                 for value in values:
-                    if not each.least <= size(value) <= each.most:
-                        raise self._refusal(name, size(value), each.least, each.most)
+                    if not element.least <= size(value) <= element.most:
+                        raise self._refusal(name, size(value), element.least, element.most)
             elif name in self.messages:
                 for value in values:
                     self.messages[name].check(value)
@@ -267,7 +267,7 @@ class _Rules:
         return LedgerError(Code.MALFORMED, detail)
 
 
-def _bound(field: FieldDescriptor) -> Bound | None:
+def _bound(field: FieldDescriptor) -> FieldRange | None:
     """Returns the bound of a field; None if its type bounds it."""
     _, message, own = field.full_name.rsplit(".", 2)
     name = f"{message}.{own}"

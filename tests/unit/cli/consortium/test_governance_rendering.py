@@ -19,14 +19,14 @@ from twinledger.core.consortium.governance.changes import (
     GrantNamespaces,
     RemoveMember,
 )
-from twinledger.core.consortium.governance.plan import ground_of, plan
+from twinledger.core.consortium.governance.plan import agreed_terms_hash, plan
 from twinledger.core.consortium.governance.proposals import Proposal, Status
 from twinledger.core.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.core.ledger.names import IdentityName, MemberName
 from twinledger.core.proofs.wording.proposals import meaning
 
 NOW = ConsortiumState(World.of(3).consortium, GENESIS_PROTOCOL, 8)
-GROUND, MOVED = ground_of(NOW.consortium, GENESIS_PROTOCOL), b"m" * 32
+GROUND, MOVED = agreed_terms_hash(NOW.consortium, GENESIS_PROTOCOL), b"m" * 32
 LIFETIME = ChangeRules((("proposal_lifetime_us", 86_400_000_000),), ())
 
 

@@ -47,7 +47,7 @@ from twinledger.client.operations import (
     withdraw,
 )
 from twinledger.core.consortium.governance.changes import AdmitMember, Change, RemoveMember
-from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.plan import agreed_terms_hash
 from twinledger.core.consortium.governance.proposals import count
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.consortium.identities import endorse_admin
@@ -283,7 +283,7 @@ def removed_by_its_own_vote(*after: Operation) -> tuple[Chain, Judged]:
 
 
 def propose_change(chain: Chain, change: Change) -> None:
-    ground = ground_of(load_consortium(chain.state), load_protocol(chain.state))
+    ground = agreed_terms_hash(load_consortium(chain.state), load_protocol(chain.state))
     assert chain.submit(propose(ground, change)).committed
 
 
@@ -329,7 +329,7 @@ def test_a_newcomer_cannot_take_the_name_of_a_removed_member_and_with_it_its_twi
     assert receipt.committed
     stranger = replace(member("plant", 5200), nodes=(node("plant-2", 5200),))
     joining = replace(stranger, admins=(Admin("new", signer("plant/new").key.public_key),))
-    ground = ground_of(load_consortium(chain.state), load_protocol(chain.state))
+    ground = agreed_terms_hash(load_consortium(chain.state), load_protocol(chain.state))
     join = propose(ground, AdmitMember(join_with(joining)))
     assert chain.outcome(join) == "MEMBER_NAME_USED"
     assert chain.outcome(update("pump", set_("x", 1)), by=[signer("plant/new")]) == "UNKNOWN_SIGNER"

@@ -16,7 +16,7 @@ from twinledger.core.consortium.governance.changes import (
     ChangeRules,
     GrantNamespaces,
 )
-from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.plan import agreed_terms_hash
 from twinledger.core.consortium.governance.proposals import count
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.consortium.members import load_consortium
@@ -111,7 +111,7 @@ def test_a_proposal_of_protocol_1_keeps_its_whole_ground():
 
 def test_a_proposal_keeps_its_reason():
     chain = upgraded()
-    ground = ground_of(load_consortium(chain.state), load_protocol(chain.state))
+    ground = agreed_terms_hash(load_consortium(chain.state), load_protocol(chain.state))
     chain.submit(operations.propose(ground, MODELS_REQUIRED, reason="Zu viele Tippfehler"))
     assert proposal_of(chain, count(chain.state)).reason == "Zu viele Tippfehler"
 

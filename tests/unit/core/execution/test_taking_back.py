@@ -11,7 +11,7 @@ from twinledger.client import operations
 from twinledger.client.connection.ledger_time import LIFETIME_US
 from twinledger.core.consortium.files.genesis import Genesis, build
 from twinledger.core.consortium.governance.changes import AdmitMember, Change, ChangeRules
-from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.plan import agreed_terms_hash
 from twinledger.core.consortium.governance.proposals import count, find_proposal
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.consortium.members import load_consortium
@@ -43,7 +43,7 @@ def decide(chain: Chain, change: Change) -> str:
     The clocks of who signs and of who leads are a minute off, this way and that.
     """
     consortium = load_consortium(chain.state)
-    ground = ground_of(consortium, load_protocol(chain.state))
+    ground = agreed_terms_hash(consortium, load_protocol(chain.state))
     pause_us, outcome = (DAY_US - MINUTE_US) // len(consortium.members), ""
     for turn, each in enumerate(consortium.members):
         if turn == 0:

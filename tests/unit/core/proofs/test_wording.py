@@ -20,7 +20,7 @@ from tests.support.twins import content
 from tests.support.twins.every_operation import EVERY_KIND
 from twinledger.client import Twin, operations
 from twinledger.core.consortium.governance.changes import AdmitMember
-from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.plan import agreed_terms_hash
 from twinledger.core.consortium.governance.proposals import find_proposal
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue, Timestamp
@@ -111,7 +111,7 @@ def test_all_authors_and_conditions_are_named_and_an_increment_shows_no_total():
 
 def test_a_proposal_reads_as_passed_only_with_the_deciding_vote():
     ledger = World()
-    ground = ground_of(ledger.consortium, load_protocol(ledger.state))
+    ground = agreed_terms_hash(ledger.consortium, load_protocol(ledger.state))
     proposing = operations.propose(ground, AdmitMember(join_with(member("bank", 9900))))
     assert submitted(ledger, proposing).summary[0] == (
         f"On {DAY} utility/admin proposed that the company bank be admitted."

@@ -6,7 +6,7 @@ from tests.support.mirror.mirrored import Mirrored
 from tests.support.mirror.plant import ask
 from twinledger.client import operations as op
 from twinledger.core.consortium.governance.changes import ChangeRules, GrantNamespaces
-from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.plan import agreed_terms_hash
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.consortium.members import load_consortium
 from twinledger.mirror.reading import consortium
@@ -16,7 +16,7 @@ def test_a_passed_proposal_voids_only_those_whose_plan_it_changes(tmp_path):
     with Mirrored(tmp_path / "mirror.sqlite") as mirrored:
         mirrored.upgrade()
         chain = mirrored.chain
-        ground = ground_of(load_consortium(chain.state), load_protocol(chain.state))
+        ground = agreed_terms_hash(load_consortium(chain.state), load_protocol(chain.state))
         for change in (
             ChangeRules((), (("max_authors", 9),)),
             ChangeRules((), (("max_authors", 10),)),

@@ -18,7 +18,7 @@ from twinledger.client import operations as op
 from twinledger.client.operations import propose
 from twinledger.consensus import Configuration, EntryKind, Index, NodeId
 from twinledger.core.consortium.governance.changes import ChangeProtocol, ChangeRules
-from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.plan import agreed_terms_hash
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.consortium.members import load_consortium
 from twinledger.core.execution.results import Execution
@@ -141,7 +141,7 @@ def test_the_refusal_of_a_deferred_approval_is_installed(tmp_path: Path) -> None
         return chain.extend([(EntryKind.BLOCK, body)])[0]
 
     state = chain.stores.chain
-    ground = ground_of(load_consortium(state), load_protocol(state))
+    ground = agreed_terms_hash(load_consortium(state), load_protocol(state))
     append(propose(ground, ChangeProtocol(2, chain.height + 2)))
     append(
         op.admit_identity(anna.identity, anna.key.public_key, Role.OPERATOR),
@@ -241,7 +241,7 @@ def test_a_chain_without_blocks_has_only_genesis_to_remember(tmp_path: Path) -> 
 
 def _changing_the_lifetime(chain: Chain, lifetime_us: int) -> Operation:
     state = chain.stores.chain
-    ground = ground_of(load_consortium(state), load_protocol(state))
+    ground = agreed_terms_hash(load_consortium(state), load_protocol(state))
     return propose(ground, ChangeRules((), (("max_lifetime_us", lifetime_us),)))
 
 

@@ -21,7 +21,7 @@ from twinledger.core.ledger.errors import Code, suppress_codes
 from twinledger.core.twins.change import Detail
 from twinledger.core.twins.rules import old_data
 from twinledger.core.twins.rules.deciding import Read, dead_time_is_over, is_true
-from twinledger.core.twins.rules.definitions import Second
+from twinledger.core.twins.rules.definitions import Edition2Clauses
 from twinledger.core.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.core.twins.rules.expressions import own_paths
 from twinledger.core.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
@@ -100,7 +100,7 @@ class _Turn:
             self.planned.append((Firing(min(times_us), age=age), twin.values(rule, read)))
         return None
 
-    def _take_second(self, second: Second) -> EvaluationError | None:
+    def _take_second(self, second: Edition2Clauses) -> EvaluationError | None:
         twin, scene, batches = self.twin, self.twin.scene, defaultdict[str, list[Detail]](list)
         for each in self.details:
             batches[each.name].append(each)

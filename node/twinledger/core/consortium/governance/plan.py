@@ -89,7 +89,7 @@ class Plan:
     """A change together with its ground, the state that it assumes.
 
     Attributes:
-        ground: The hash that ``ground_of`` must still give when the change is proposed and decided,
+        ground: What ``agreed_terms_hash`` must still give when the change is proposed and decided,
             32 bytes.
         change: The change.
         before: The consortium now.
@@ -173,7 +173,7 @@ def plan(before: Consortium, protocol: Protocol, change: Change, height: int) ->
         after = _after(before, change)
         if after == before:
             raise LedgerError(Code.NO_CHANGE, "the proposal asks for what is in force already")
-    return Plan(ground_of(before, protocol), change, before, after)
+    return Plan(agreed_terms_hash(before, protocol), change, before, after)
 
 
 def _only_in(one: Consortium, other: Consortium) -> Member | None:
@@ -181,7 +181,7 @@ def _only_in(one: Consortium, other: Consortium) -> Member | None:
     return next((member for member in one.members if member.name not in other_names), None)
 
 
-def ground_of(consortium: Consortium, protocol: Protocol) -> bytes:
+def agreed_terms_hash(consortium: Consortium, protocol: Protocol) -> bytes:
     """Returns the ground: the hash of the members' names and of all that they have agreed on.
 
     Admins and nodes are not part of it. A member changes those alone, and could otherwise
@@ -198,7 +198,7 @@ def ground_of(consortium: Consortium, protocol: Protocol) -> bytes:
     return domains.domain_hash(domains.GROUND, encode(ground))
 
 
-def basis_of(consortium: Consortium, protocol: Protocol, change: Change) -> bytes:
+def proposal_inputs_hash(consortium: Consortium, protocol: Protocol, change: Change) -> bytes:
     """Returns the hash of the part of the ground on which one change's plan depends.
 
     Every plan depends on who votes, and on how many must approve.

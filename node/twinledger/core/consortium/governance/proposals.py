@@ -92,8 +92,8 @@ class Proposal:
     def stands_on(self, consortium: Consortium, protocol: Protocol) -> bool:
         """Returns whether nothing has changed that its plan depends on."""
         if self.basis:
-            return self.basis == plan_module.basis_of(consortium, protocol, self.change)
-        return self.ground == plan_module.ground_of(consortium, protocol)
+            return self.basis == plan_module.proposal_inputs_hash(consortium, protocol, self.change)
+        return self.ground == plan_module.agreed_terms_hash(consortium, protocol)
 
     def status_text(self, ground: bytes | None, time_us: int) -> str:
         """Returns its status, or why it cannot pass although open. `ground` is None if unknown."""
@@ -112,7 +112,7 @@ class Proposal:
         """
         ground = None
         if protocol and self.status is Status.OPEN and not self.stands_on(consortium, protocol):
-            ground = plan_module.ground_of(consortium, protocol)
+            ground = plan_module.agreed_terms_hash(consortium, protocol)
         text, change = self.status_text(ground, time_us), self.change
         is_late = isinstance(change, ChangeProtocol) and change.activation_height <= height + 1
         return HEIGHT_PASSED if is_late and text == Status.OPEN else text

@@ -24,7 +24,13 @@ from twinledger.core.consortium.governance.changes import (
     RemoveMember,
 )
 from twinledger.core.consortium.governance.features import Feature
-from twinledger.core.consortium.governance.plan import Plan, basis_of, ground_of, percent_of, plan
+from twinledger.core.consortium.governance.plan import (
+    Plan,
+    agreed_terms_hash,
+    percent_of,
+    plan,
+    proposal_inputs_hash,
+)
 from twinledger.core.consortium.governance.proposals import (
     Proposal,
     Status,
@@ -98,7 +104,7 @@ def propose(state: StateDraft, operation: Propose, context: Context) -> Event:
     consortium = load_consortium(state)
     author, member = context.voter(consortium)
     protocol = load_protocol(state)
-    if operation.ground != ground_of(consortium, protocol):
+    if operation.ground != agreed_terms_hash(consortium, protocol):
         raise _ground_moved()
     has_basis = Feature.PROPOSAL_BASIS.is_in(protocol.at(context.height))
     count_own_change(state, member.name, context.time_us)
@@ -111,7 +117,7 @@ def propose(state: StateDraft, operation: Propose, context: Context) -> Event:
         expires_at_us=context.time_us + consortium.rules.proposal_lifetime_us,
         votes={member.name: True},
         reason=operation.reason,
-        basis=basis_of(consortium, protocol, operation.change) if has_basis else b"",
+        basis=proposal_inputs_hash(consortium, protocol, operation.change) if has_basis else b"",
     )
     _check_former(state, _plan(state, proposal, context))
     decided = _decide(state, proposal, consortium, context)

@@ -16,9 +16,9 @@ from twinledger.core.execution.rules.inputs import POLICY_WORK, Inputs, Leaf
 from twinledger.core.execution.rules.memory import support
 from twinledger.core.execution.rules.turn import (
     FIRING_WORK,
-    Bound,
     Firing,
     Turn,
+    TwinWithRules,
     rule_error,
     second_seed,
 )
@@ -46,7 +46,7 @@ from twinledger.core.twins.rules.deciding import (
     Read,
     holds,
 )
-from twinledger.core.twins.rules.definitions import RuleKind, Second
+from twinledger.core.twins.rules.definitions import Edition2Clauses, RuleKind
 from twinledger.core.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.core.twins.rules.expressions import own_paths
 from twinledger.core.twins.rules.moments import NO_TIME, Moments, at_rest
@@ -92,7 +92,7 @@ class Effects:
         self._context: Final = context
         self._events: Final = events
 
-    def bind(self, state: Overlay, changed: Changed, details: list[Detail]) -> Bound:
+    def bind(self, state: Overlay, changed: Changed, details: list[Detail]) -> TwinWithRules:
         """Returns a twin with its rules in force. A trigger alone pays for no other rule."""
         rules, triggered = [], None if changed.is_written else _only_triggered(details)
         for name in changed.accepted:
@@ -108,56 +108,60 @@ class Effects:
         access = charged_access(state, changed.twin, self._context.time_us, self.budget)
         if access.policy is not NO_POLICY:
             self.budget.charge(POLICY_WORK)
-        return Bound(changed, rules, access, details)
+        return TwinWithRules(changed, rules, access, details)
 
-    def inputs(self, state: Overlay, bound: Bound, rule: ActiveRule) -> Inputs:
+    def inputs(self, state: Overlay, subject: TwinWithRules, rule: ActiveRule) -> Inputs:
         """Returns a twin in a state, as a rule reads it."""
         if self.budget.used > _BRIEF_WORK:
             offer_interpreter_lock()
-        return Inputs(state, bound.twin, bound.access, rule, self.budget)
+        return Inputs(state, subject.twin, subject.access, rule, self.budget)
 
     # derive
 
-    def derive_all(self, state: Overlay, bound: Bound) -> None:
+    def derive_all(self, state: Overlay, subject: TwinWithRules) -> None:
         """Brings the derived properties of a twin up to date."""
         last: dict[str, ActiveRule] | None = None
-        for rule in bound.rules:
+        for rule in subject.rules:
             if rule.definition.kind is RuleKind.DERIVE:
-                self._derive(state, bound, rule)
+                self._derive(state, subject, rule)
                 last = {} if last is None else last
                 earlier, last[rule.definition.path] = last.get(rule.definition.path), rule
                 if earlier is not None and earlier.has_terms:
                     error = LedgerError(Code.RULE_ERROR, f"{rule.name} derives the same property")
-                    self.record_failure(earlier, bound, error)
+                    self.record_failure(earlier, subject, error)
 
-    def _derive(self, state: Overlay, bound: Bound, rule: ActiveRule) -> None:
-        definition, inputs = rule.definition, self.inputs(state, bound, rule)
+    def _derive(self, state: Overlay, subject: TwinWithRules, rule: ActiveRule) -> None:
+        definition, inputs = rule.definition, self.inputs(state, subject, rule)
         value: object = MISSING
         try:
             value = self.budget.evaluate(definition.expression, inputs.read, self._context.time_us)
         except EvaluationError as error:
             if not error.missing:
-                self.record_failure(rule, bound, rule_error(error))
+                self.record_failure(rule, subject, rule_error(error))
         # An old or forged value must not stay, because a `require` may rely on it.
-        if not self._try_to_derive(state, bound, rule, value) and value is not MISSING:
-            self._try_to_derive(state, bound, rule, MISSING)
+        if not self._try_to_derive(state, subject, rule, value) and value is not MISSING:
+            self._try_to_derive(state, subject, rule, MISSING)
 
-    def _try_to_derive(self, state: Overlay, bound: Bound, rule: ActiveRule, value: object) -> bool:
+    def _try_to_derive(
+        self, state: Overlay, subject: TwinWithRules, rule: ActiveRule, value: object
+    ) -> bool:
         """Writes a derived property, or records the failure and returns False."""
         mark = self._mark()
-        refusal = self._own.attempt(self._write_derived, state, bound, rule, value)
+        refusal = self._own.attempt(self._write_derived, state, subject, rule, value)
         if refusal is None:
             return True
         if refusal.code is Code.TWIN_RETIRED:  # the wrong value would stay for ever
-            detail = f"{bound.twin.twin_id}, whose {rule.definition.path} is yet to be derived"
+            detail = f"{subject.twin.twin_id}, whose {rule.definition.path} is yet to be derived"
             raise LedgerError(Code.TWIN_RETIRED, f"{detail}; retire it in a later transaction")
         self._undo(mark)
-        self.record_failure(rule, bound, refusal)
+        self.record_failure(rule, subject, refusal)
         return False
 
-    def _write_derived(self, state: Overlay, bound: Bound, rule: ActiveRule, value: object) -> None:
+    def _write_derived(
+        self, state: Overlay, subject: TwinWithRules, rule: ActiveRule, value: object
+    ) -> None:
         """Sets or deletes a derived property. If that changes nothing, it leaves no trace."""
-        inputs, path = self.inputs(state, bound, rule), rule.definition.path
+        inputs, path = self.inputs(state, subject, rule), rule.definition.path
         leaf = inputs.leaf(path)
         stored = b"" if leaf is None else leaf.encoded_value()
         if value is not MISSING:
@@ -167,10 +171,10 @@ class Effects:
         if (
             value is not MISSING
             and leaf is not None
-            and self._keeps_desired(state, bound, rule, leaf)
+            and self._keeps_desired(state, subject, rule, leaf)
         ):
             return
-        firing = self.new_firing(bound, rule, inputs)
+        firing = self.new_firing(subject, rule, inputs)
         firing.operations.append(plan_derive(rule.definition, value, firing.cause))
         above, mark = Overlay(state), self._mark()
         self._apply_effects(above, firing)
@@ -179,18 +183,20 @@ class Effects:
         else:
             state.merge(above)
 
-    def _keeps_desired(self, state: Overlay, bound: Bound, rule: ActiveRule, leaf: Leaf) -> bool:
+    def _keeps_desired(
+        self, state: Overlay, subject: TwinWithRules, rule: ActiveRule, leaf: Leaf
+    ) -> bool:
         """Returns whether a `derive` leaves its own desired value, which newer readings gave it."""
         if not old_data.minds_age(rule.definition, self._context.protocol):
             return False
-        inputs, states = self.inputs(state, bound, rule), (self._before, state)
+        inputs, states = self.inputs(state, subject, rule), (self._before, state)
         if leaf_origin(leaf.form, leaf.raw).authors[0] != rule.name:
             return False
-        reading = support(states, bound.twin, bound.access, rule, self.budget, begins=True)
+        reading = support(states, subject.twin, subject.access, rule, self.budget, begins=True)
         if reading is None or not (reading.is_superseded or reading.is_stale):
             return False
         if not reading.is_stale:  # else an earlier receipt has said so
-            firing = self.new_firing(bound, rule, inputs)
+            firing = self.new_firing(subject, rule, inputs)
             firing.leave_out(reading.age)
             self._apply_effects(state, firing)
         return True
@@ -198,19 +204,25 @@ class Effects:
     # when
 
     def held(
-        self, earlier: Overlay, inputs: Inputs, bound: Bound, rule: ActiveRule, *, when_new: bool
+        self,
+        earlier: Overlay,
+        inputs: Inputs,
+        subject: TwinWithRules,
+        rule: ActiveRule,
+        *,
+        when_new: bool,
     ) -> bool:
         """Returns whether a condition was true in an earlier state; `when_new` without the twin."""
-        if find_twin(earlier, bound.twin.twin_id) is None:
+        if find_twin(earlier, subject.twin.twin_id) is None:
             return when_new
         read: Read = inputs.at(earlier).read
         if rule.definition.second is not None:
             read = at_rest(read, self.budget)
         return holds(rule.definition.expression, read, self._context.time_us, self.budget)
 
-    def new_firing(self, bound: Bound, rule: ActiveRule, inputs: Inputs) -> Firing:
+    def new_firing(self, subject: TwinWithRules, rule: ActiveRule, inputs: Inputs) -> Firing:
         """Returns a firing of a `derive`, or of a `when` of the first edition, without effects."""
-        context, definition, twin = self._context, rule.definition, bound.twin
+        context, definition, twin = self._context, rule.definition, subject.twin
         self.budget.charge(FIRING_WORK)
         before = inputs.at(self._before)
         time_us = inputs.time_of_cause(definition.expression.paths, before, context.time_us)
@@ -218,13 +230,16 @@ class Effects:
         secrets = [context.salt, twin.history_head, *inputs.records(definition.paths)]
         seed = domains.domain_hash(domains.RULE_SEED, encode([rule.name, *secrets]))
         return Firing(
-            rule, bound, self.cause(bound, context.time_us if time_us is None else time_us), seed
+            rule,
+            subject,
+            self.cause(subject, context.time_us if time_us is None else time_us),
+            seed,
         )
 
-    def cause(self, bound: Bound, time_us: int) -> Cause:
+    def cause(self, subject: TwinWithRules, time_us: int) -> Cause:
         """Returns the cause of a firing at a time."""
         context = self._context
-        return Cause(bound.twin.twin_id, time_us, context.time_us, context.limits, self.budget)
+        return Cause(subject.twin.twin_id, time_us, context.time_us, context.limits, self.budget)
 
     def fire(self, state: Overlay, firing: Firing) -> bool:
         """Applies the firing of a `when` and returns True, or records its failure."""
@@ -232,7 +247,7 @@ class Effects:
         refusal = firing.error or self._own.attempt(self._apply_firing, state, firing)
         if refusal is not None:
             self._undo(mark)
-            self.record_failure(firing.rule, firing.bound, refusal)
+            self.record_failure(firing.rule, firing.subject, refusal)
         return refusal is None
 
     def fire_within(self, state: Overlay, firing: Firing, work: int) -> bool:
@@ -248,15 +263,15 @@ class Effects:
             self._undo(mark)
             if refusal.code is Code.RULE_TOO_COSTLY:
                 refusal = _too_costly(firing.related_id or firing.cause.twin_id)
-            self.record_failure(firing.rule, firing.bound, refusal, firing.related_id)
+            self.record_failure(firing.rule, firing.subject, refusal, firing.related_id)
         return refusal is None
 
-    def notify(self, state: Overlay, bound: Bound, rule: ActiveRule, name: str) -> None:
+    def notify(self, state: Overlay, subject: TwinWithRules, rule: ActiveRule, name: str) -> None:
         """Has a rule with terms raise an event about itself, unless the twin is retired."""
         self.budget.charge(FIRING_WORK)
-        seed = second_seed(rule, self._context, [bound.twin.history_head])
-        firing = Firing(rule, bound, self.cause(bound, self._context.time_us), seed)
-        event = RaiseEvent(twin_id=bound.twin.twin_id, name=name, value=to_wire(rule.name))
+        seed = second_seed(rule, self._context, [subject.twin.history_head])
+        firing = Firing(rule, subject, self.cause(subject, self._context.time_us), seed)
+        event = RaiseEvent(twin_id=subject.twin.twin_id, name=name, value=to_wire(rule.name))
         firing.operations = [Operation(raise_event=event)]
         mark = self._mark()
         refusal = self._own.attempt(self._apply_effects, state, firing)
@@ -269,7 +284,7 @@ class Effects:
         above, first = Overlay(state), len(self._events)
         self._apply_effects(above, firing)
         for changed in changed_twins(self._book, above, self._events[first:], self.budget):
-            if changed.twin.owner == firing.bound.twin.owner or firing.related_id:
+            if changed.twin.owner == firing.subject.twin.owner or firing.related_id:
                 self._follow_effects(above, changed, state)
             else:
                 self._follow_effects_for_other(above, changed, state)
@@ -280,28 +295,32 @@ class Effects:
         state.merge(above)
 
     def _follow_effects(self, state: Overlay, changed: Changed, earlier: Overlay) -> None:
-        bound = self.bind(state, changed, [])
-        self.derive_all(state, bound)
-        self.require_all(state, bound, earlier)
-        for rule in bound.rules:
+        subject = self.bind(state, changed, [])
+        self.derive_all(state, subject)
+        self.require_all(state, subject, earlier)
+        for rule in subject.rules:
             second = rule.definition.second
             if second is not None and rule.definition.kind is RuleKind.WHEN:
-                self._follow_with_when((earlier, state), bound, rule, second)
-        for rule in bound.rules if bound.failed else ():
-            if rule in bound.failed:
-                self.notify(state, bound, rule, NOTICE_FAILED)
+                self._follow_with_when((earlier, state), subject, rule, second)
+        for rule in subject.rules if subject.failed else ():
+            if rule in subject.failed:
+                self.notify(state, subject, rule, NOTICE_FAILED)
 
     def _follow_with_when(
-        self, states: tuple[Overlay, Overlay], bound: Bound, rule: ActiveRule, second: Second
+        self,
+        states: tuple[Overlay, Overlay],
+        subject: TwinWithRules,
+        rule: ActiveRule,
+        second: Edition2Clauses,
     ) -> None:
         """Shows an effect to a `when`, which it cannot fire. No trigger makes up for some."""
         own, context = self._own, self._context
         is_lost = second.reads_before or not second.is_timed
-        if is_lost and Turn(own, context, self.budget, states, bound, rule, second).became_true():
+        if is_lost and Turn(own, context, self.budget, states, subject, rule, second).became_true():
             detail = "a rule's effect made its condition true, and effects fire no rule"
-            self.record_failure(rule, bound, LedgerError(Code.RULE_ERROR, detail))
+            self.record_failure(rule, subject, LedgerError(Code.RULE_ERROR, detail))
         if second.is_timed:
-            Turn(own, context, self.budget, states, bound, rule, second).end_run_unless_true()
+            Turn(own, context, self.budget, states, subject, rule, second).end_run_unless_true()
 
     def _follow_effects_for_other(self, state: Overlay, changed: Changed, earlier: Overlay) -> None:
         """Gives another member's rules a share of the work, or they could reject the cause."""
@@ -319,69 +338,69 @@ class Effects:
 
     # require
 
-    def require_all(self, state: Overlay, bound: Bound, earlier: Overlay | None) -> None:
+    def require_all(self, state: Overlay, subject: TwinWithRules, earlier: Overlay | None) -> None:
         """Raises RULE_VIOLATED for a `require` that is not true, unless it was not so `earlier`."""
-        for rule in bound.rules:
+        for rule in subject.rules:
             if rule.definition.kind is not RuleKind.REQUIRE:
                 continue
-            condition, inputs = rule.definition.expression, self.inputs(state, bound, rule)
+            condition, inputs = rule.definition.expression, self.inputs(state, subject, rule)
             if (second := rule.definition.second) is not None:
-                if bound.is_written or is_relinked(bound, second):
-                    self._require_second(state, bound, rule, second, earlier)
+                if subject.is_written or is_relinked(subject, second):
+                    self._require_second(state, subject, rule, second, earlier)
                 continue
-            if not bound.is_written or holds(
+            if not subject.is_written or holds(
                 condition, inputs.read, self._context.time_us, self.budget
             ):
                 continue
-            if earlier is None or self.held(earlier, inputs, bound, rule, when_new=True):
+            if earlier is None or self.held(earlier, inputs, subject, rule, when_new=True):
                 paths = ", ".join(condition.paths) or "nothing"
-                detail = f"{rule.name} on {bound.twin.twin_id}, which reads {paths}"
-                raise LedgerError(Code.RULE_VIOLATED, self._missing_right(bound, rule) or detail)
+                detail = f"{rule.name} on {subject.twin.twin_id}, which reads {paths}"
+                raise LedgerError(Code.RULE_VIOLATED, self._missing_right(subject, rule) or detail)
 
     def _require_second(
         self,
         state: Overlay,
-        bound: Bound,
+        subject: TwinWithRules,
         rule: ActiveRule,
-        second: Second,
+        second: Edition2Clauses,
         earlier: Overlay | None,
     ) -> None:
-        condition, inputs = rule.definition.expression, self.inputs(state, bound, rule)
+        condition, inputs = rule.definition.expression, self.inputs(state, subject, rule)
         before = self._before if earlier is None else earlier
         moments = Moments(inputs.read, inputs.at(before).read, self.budget)
-        if second.series_paths and bound.details:
-            moments.add(second, bound.arrivals(state))
+        if second.series_paths and subject.details:
+            moments.add(second, subject.arrivals(state))
         time_us = violation_us(condition, second, moments, self._context.time_us, self.budget)
         advice = ""
         may_mend = moments.is_corrected and Feature.CORRECTION_OUTLINES.is_in(
             self._context.protocol
         )
-        if time_us is not None and may_mend and not is_relinked(bound, second):
-            time_us, advice = self._judge_mend(state, bound, rule, inputs, moments, time_us)
+        if time_us is not None and may_mend and not is_relinked(subject, second):
+            time_us, advice = self._judge_mend(state, subject, rule, inputs, moments, time_us)
         if time_us is None:
             return
         # Terms excuse nothing, or an owner could break one part of them to get around the rest.
         may_be_excused = earlier is not None and not rule.has_terms
-        if may_be_excused and not self.held(before, inputs, bound, rule, when_new=True):
+        if may_be_excused and not self.held(before, inputs, subject, rule, when_new=True):
             return
-        detail = f"{rule.name} on {bound.twin.twin_id}"
+        detail = f"{rule.name} on {subject.twin.twin_id}"
         # Among many samples, the first that fails would betray a limit to one who may not read it.
         if (
             time_us != NO_TIME
             and not second.relationships
-            and self._reads_all(bound, condition.paths)
+            and self._reads_all(subject, condition.paths)
         ):
             detail += f" at the sample of {Timestamp(time_us).isoformat()}"
         detail += f", which reads {', '.join(condition.paths) or 'nothing'}"
-        for name in second.relationships if self._reads_all(bound, condition.paths) else ():
+        for name in second.relationships if self._reads_all(subject, condition.paths) else ():
             if fault := inputs.fault_of(name):
-                detail = f"{rule.name} on {bound.twin.twin_id}, {fault}"
+                detail = f"{rule.name} on {subject.twin.twin_id}, {fault}"
         raise LedgerError(Code.RULE_VIOLATED, detail + advice)
 
     def _judge_mend(
         self,
         state: Overlay,
-        bound: Bound,
+        subject: TwinWithRules,
         rule: ActiveRule,
         inputs: Inputs,
         moments: Moments,
@@ -393,14 +412,14 @@ class Effects:
             LedgerError: also PARTY_MISSING. Else an owner could turn back a counter under contract.
         """
         condition, second = rule.definition.expression, rule.definition.second
-        details = mending.corrections_to_judge(condition, moments.active_keys, bound.details)
+        details = mending.corrections_to_judge(condition, moments.active_keys, subject.details)
         if second is None or not details:
             return time_us, ""
         key, now_us = details[0].name, self._context.time_us
         paths = mending.other_paths(condition, key)
         if inputs.records(paths) != inputs.at(self._before).records(paths):
             return time_us, ""
-        mend = mending.Mend(state, bound.twin, details, self.budget)
+        mend = mending.Mend(state, subject.twin, details, self.budget)
         requirement = mending.Requirement(condition, key, inputs.read, now_us, self.budget)
         step_us, advice = mend.judge(requirement, time_us)
         for each in mend.of_latest if step_us is None else ():
@@ -408,22 +427,22 @@ class Effects:
             require_signed(state, second.terms, each.authors, action)
         return step_us, advice
 
-    def _reads_all(self, bound: Bound, paths: tuple[str, ...]) -> bool:
-        author, access = self._context.authors[0], bound.access
+    def _reads_all(self, subject: TwinWithRules, paths: tuple[str, ...]) -> bool:
+        author, access = self._context.authors[0], subject.access
         return all(access.decide(author, Permission.READ, it).allowed for it in own_paths(paths))
 
-    def _missing_right(self, bound: Bound, rule: ActiveRule) -> str:
+    def _missing_right(self, subject: TwinWithRules, rule: ActiveRule) -> str:
         """Returns the detail for a `require` that may not read one of its paths; else nothing.
 
         It goes by the policy alone, since the paths that an evaluation reached would betray values.
         An author who may not read them all could not find this out by trying, and does not get it.
         It charges no work, because a detail must not change what nodes agree on.
         """
-        paths, access = rule.definition.expression.paths, bound.access
+        paths, access = rule.definition.expression.paths, subject.access
         for path in paths:
             if not access.decide(rule.author, Permission.READ, path).allowed:
-                if self._reads_all(bound, paths):
-                    return f"{rule.name} on {bound.twin.twin_id}, {UNREADABLE} {path}"
+                if self._reads_all(subject, paths):
+                    return f"{rule.name} on {subject.twin.twin_id}, {UNREADABLE} {path}"
                 break
         return ""
 
@@ -445,7 +464,7 @@ class Effects:
             context = cause.of_effect(effect.id, index, (rule.author,), salt, self.budget)
             if rule.definition.second is not None and message.HasField("raise_event"):
                 # No policy is asked, or the owner could silence an alarm that it has agreed to.
-                twin = load_active_twin(state, firing.bound.twin.twin_id)
+                twin = load_active_twin(state, firing.subject.twin.twin_id)
                 event = store_update(state, twin, context, EventKind.EVENT_RAISED)
             else:
                 event = operation.kind.apply(state, operation.value, context)
@@ -453,15 +472,15 @@ class Effects:
             self.effects.append(effect.raw)
 
     def record_failure(
-        self, rule: ActiveRule, bound: Bound, error: LedgerError, related_id: str = ""
+        self, rule: ActiveRule, subject: TwinWithRules, error: LedgerError, related_id: str = ""
     ) -> None:
         """Adds a RULE_FAILED with its reason, or raises an error that ends the transaction."""
         raise_if_final(error)
         self.budget.charge(FIRING_WORK)
         self._explain(rule, error)
-        self._events.append(firing_event(rule.name, bound.twin.twin_id, related_id, failed=True))
-        if rule.has_terms and rule not in bound.failed:
-            bound.failed += (rule,)
+        self._events.append(firing_event(rule.name, subject.twin.twin_id, related_id, failed=True))
+        if rule.has_terms and rule not in subject.failed:
+            subject.failed += (rule,)
 
     def _explain(self, rule: ActiveRule, error: LedgerError) -> None:
         """Adds the reason for the next event."""
@@ -479,11 +498,13 @@ class Effects:
         del self.refusals[mark[2] :]
 
 
-def is_relinked(bound: Bound, second: Second) -> bool:
+def is_relinked(subject: TwinWithRules, second: Edition2Clauses) -> bool:
     """Returns whether a relationship changed through which a condition reads a living twin."""
-    if not second.relationships or bound.twin.retired:
+    if not second.relationships or subject.twin.retired:
         return False
-    return any(each in bound.related or each in bound.unrelated for each in second.relationships)
+    return any(
+        each in subject.related or each in subject.unrelated for each in second.relationships
+    )
 
 
 def _only_triggered(details: list[Detail]) -> set[str] | None:

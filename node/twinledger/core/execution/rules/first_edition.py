@@ -9,7 +9,7 @@ from twinledger.core.execution.faults import OwnState, raise_if_final
 from twinledger.core.execution.rules.book import ActiveRule
 from twinledger.core.execution.rules.effects import Effects
 from twinledger.core.execution.rules.memory import Memory, support
-from twinledger.core.execution.rules.turn import Bound, Firing, rule_error
+from twinledger.core.execution.rules.turn import Firing, TwinWithRules, rule_error
 from twinledger.core.ledger.state import Overlay
 from twinledger.core.twins.rules import old_data, records
 from twinledger.core.twins.rules.deciding import dead_time_is_over, is_true
@@ -27,7 +27,7 @@ class FirstTurn:
         context: Context,
         done: Effects,
         states: tuple[Overlay, Overlay],
-        bound: Bound,
+        subject: TwinWithRules,
         rule: ActiveRule,
     ) -> None:
         """Takes the state before the transaction and its draft as `states`."""
@@ -35,18 +35,18 @@ class FirstTurn:
         self._context: Final = context
         self._done: Final = done
         self._states: Final = states
-        self._bound: Final = bound
+        self._bound: Final = subject
         self._rule: Final = rule
-        self._inputs: Final = done.inputs(states[1], bound, rule)
+        self._inputs: Final = done.inputs(states[1], subject, rule)
 
     def take(self) -> list[Firing]:
         """Returns a firing if the condition became true, pays a debt, or cannot be evaluated."""
-        done, bound, rule, now_us = self._done, self._bound, self._rule, self._context.time_us
+        done, subject, rule, now_us = self._done, self._bound, self._rule, self._context.time_us
         failures: list[Firing] = []
         try:
             truth = is_true(rule.definition.expression, self._inputs.read, now_us, done.budget)
         except EvaluationError as error:
-            truth, failures = False, [Firing(rule, bound, done.cause(bound, now_us), b"")]
+            truth, failures = False, [Firing(rule, subject, done.cause(subject, now_us), b"")]
             failures[0].error = rule_error(error)
         firing = self._begin() if truth else None
         if old_data.minds_age(rule.definition, self._context.protocol):
@@ -71,8 +71,8 @@ class FirstTurn:
 
     def _settle_debt(self, firing: Firing | None, truth: bool) -> Firing | None:
         """Returns the firing without what it is too old for; or else one that pays, if any."""
-        done, bound, definition = self._done, self._bound, self._rule.definition
-        memory = Memory(self._context, done.budget, self._states[1], bound.twin, self._rule)
+        done, subject, definition = self._done, self._bound, self._rule.definition
+        memory = Memory(self._context, done.budget, self._states[1], subject.twin, self._rule)
         debt, age = memory.load().debt if memory.has_debt() else old_data.NO_DEBT, None
         if firing is not None:
             reading = self._support(True) or Reading(firing.cause.time_us, self._context.time_us)
@@ -82,7 +82,7 @@ class FirstTurn:
         elif not truth and definition.dead_time_us == 0:
             debt = old_data.NO_DEBT
         if age is not None:
-            firing = firing or self._planned(done.new_firing(bound, self._rule, self._inputs))
+            firing = firing or self._planned(done.new_firing(subject, self._rule, self._inputs))
             firing.leave_out(age)
             debt = old_data.debt_of(age, definition)
         if memory.watch is not None or debt != old_data.NO_DEBT:
@@ -91,5 +91,7 @@ class FirstTurn:
         return firing
 
     def _support(self, begins: bool) -> Reading | None:
-        bound, budget = self._bound, self._done.budget
-        return support(self._states, bound.twin, bound.access, self._rule, budget, begins=begins)
+        subject, budget = self._bound, self._done.budget
+        return support(
+            self._states, subject.twin, subject.access, self._rule, budget, begins=begins
+        )

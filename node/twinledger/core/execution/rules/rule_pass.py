@@ -25,7 +25,13 @@ from twinledger.core.execution.faults import OwnState
 from twinledger.core.execution.rules.book import ActiveRule, Changed, RuleBook
 from twinledger.core.execution.rules.effects import Effects, is_relinked
 from twinledger.core.execution.rules.first_edition import FirstTurn
-from twinledger.core.execution.rules.turn import FIRING_WORK, Bound, Firing, Turn, second_seed
+from twinledger.core.execution.rules.turn import (
+    FIRING_WORK,
+    Firing,
+    Turn,
+    TwinWithRules,
+    second_seed,
+)
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.names import TwinId
 from twinledger.core.ledger.receipt import Event, EventKind
@@ -103,138 +109,149 @@ class RulePass:
         by_twin = _by_twin(details)
         for each in changed:
             self.failed_operation = each.last_operation
-            bound = done.bind(draft, each, by_twin.get(each.twin.twin_id) or [])
-            if bound.is_written:
-                done.derive_all(draft, bound)
-            twins.append(bound)
+            subject = done.bind(draft, each, by_twin.get(each.twin.twin_id) or [])
+            if subject.is_written:
+                done.derive_all(draft, subject)
+            twins.append(subject)
         firings: list[Firing] = []
-        for bound in twins:
-            self.failed_operation = bound.last_operation
-            for rule in bound.rules:
+        for subject in twins:
+            self.failed_operation = subject.last_operation
+            for rule in subject.rules:
                 if rule.definition.kind is RuleKind.WHEN:
-                    self._decide(draft, bound, rule, firings)
+                    self._decide(draft, subject, rule, firings)
         begun: dict[bytes, FanOut] = {}
         for firing in firings:
-            self.failed_operation = firing.bound.last_operation
+            self.failed_operation = firing.subject.last_operation
             if self._fire(draft, firing) and firing.values is not None:
                 _begin(draft, firing, firing.values, begun)
-        for bound in twins:
-            self.failed_operation = bound.last_operation
-            done.require_all(draft, bound, None)
+        for subject in twins:
+            self.failed_operation = subject.last_operation
+            done.require_all(draft, subject, None)
         if self._context.details is not None:
             self._finish(draft, twins, begun, details)
 
     def _decide(
-        self, state: Overlay, bound: Bound, rule: ActiveRule, firings: list[Firing]
+        self, state: Overlay, subject: TwinWithRules, rule: ActiveRule, firings: list[Firing]
     ) -> None:
         second, states = rule.definition.second, (self._before, state)
         if second is None:
-            if bound.is_written:
+            if subject.is_written:
                 firings += FirstTurn(
-                    self._own, self._context, self.done, states, bound, rule
+                    self._own, self._context, self.done, states, subject, rule
                 ).take()
             return
         is_triggered = (
-            second.is_timed and rule.full_name in bound.triggered and not bound.twin.retired
+            second.is_timed and rule.full_name in subject.triggered and not subject.twin.retired
         )
-        if bound.is_written or is_triggered or is_relinked(bound, second):
+        if subject.is_written or is_triggered or is_relinked(subject, second):
             offer_interpreter_lock()
-            turn = Turn(self._own, self._context, self._budget, states, bound, rule, second)
+            turn = Turn(self._own, self._context, self._budget, states, subject, rule, second)
             if turn.take() and is_triggered:
                 self._is_due = True
             firings += turn.firings
 
     def _fire(self, state: Overlay, firing: Firing) -> bool:
         """Fires. Without a write it gets a share, or costly rules could keep every trigger out."""
-        if firing.bound.is_written:
+        if firing.subject.is_written:
             return self.done.fire(state, firing)
         return self.done.fire_within(state, firing, self._budget.limit // _TRIGGER_SHARES)
 
     def _finish(
-        self, state: Overlay, twins: list[Bound], begun: dict[bytes, FanOut], details: list[Detail]
+        self,
+        state: Overlay,
+        twins: list[TwinWithRules],
+        begun: dict[bytes, FanOut],
+        details: list[Detail],
     ) -> None:
         """Runs the stages that only the second edition has."""
         if tallies.has_private(state):
-            for bound in twins:
-                self._report_private(state, bound)
+            for subject in twins:
+                self._report_private(state, subject)
         fan_outs = [
-            (bound, rule, action)
-            for bound in twins
-            for rule in bound.rules
+            (subject, rule, action)
+            for subject in twins
+            for rule in subject.rules
             if (action := rule.definition.fan_out) is not None
-            and (_fan_out_key(bound, rule) in begun or rule.full_name in bound.triggered)
+            and (_fan_out_key(subject, rule) in begun or rule.full_name in subject.triggered)
         ]
         self._budget.charge(_PAGE_WORK * len(fan_outs))  # the first may use up all that is left
-        for bound, rule, action in fan_outs:
-            self.failed_operation = bound.last_operation
-            self._continue(state, bound, rule, action, begun)
+        for subject, rule, action in fan_outs:
+            self.failed_operation = subject.last_operation
+            self._continue(state, subject, rule, action, begun)
         for detail in details:
             if detail.kind is EventKind.RULE_TRIGGERED and not self._is_due:
                 self.failed_operation = detail.position
                 raise LedgerError(Code.RULE_NOT_DUE, f"{detail.name} for {detail.twin_id}")
-        for bound in twins:
-            self.failed_operation = bound.last_operation
-            for rule in bound.rules:
+        for subject in twins:
+            self.failed_operation = subject.last_operation
+            for rule in subject.rules:
                 if rule.has_terms:
-                    self._notify(state, bound, rule)
+                    self._notify(state, subject, rule)
 
-    def _report_private(self, state: Overlay, bound: Bound) -> None:
+    def _report_private(self, state: Overlay, subject: TwinWithRules) -> None:
         """Has each rule with parties fail once for the private series that it cannot see."""
-        self.failed_operation = bound.last_operation
-        for rule in bound.rules:
-            unseen = unreported(state, bound.twin, rule.name, rule.agreed_series, self._budget)
+        self.failed_operation = subject.last_operation
+        for rule in subject.rules:
+            unseen = unreported(state, subject.twin, rule.name, rule.agreed_series, self._budget)
             if unseen is not None:
-                unseen.store(state, bound.twin, self._context)
+                unseen.store(state, subject.twin, self._context)
                 detail = f"it reads {unseen.first}, but rules see no private or erased samples"
-                self.done.record_failure(rule, bound, LedgerError(Code.RULE_ERROR, detail))
-                self._is_due = self._is_due or rule.full_name in bound.triggered
+                self.done.record_failure(rule, subject, LedgerError(Code.RULE_ERROR, detail))
+                self._is_due = self._is_due or rule.full_name in subject.triggered
 
     def _continue(
         self,
         state: Overlay,
-        bound: Bound,
+        subject: TwinWithRules,
         rule: ActiveRule,
         action: Action,
         begun: dict[bytes, FanOut],
     ) -> None:
         """Takes a rule's fan-out further, if it has just begun or was triggered."""
-        key = _fan_out_key(bound, rule)
+        key = _fan_out_key(subject, rule)
         fan_out, raw = begun.get(key), state.get(key)
         if fan_out is None:
             fan_out = None if raw is None else FanOut.decode(raw)
             if fan_out is None or not (
-                fan_out.goes_on(_version(rule)) or self._may_retry(state, bound, rule, fan_out)
+                fan_out.goes_on(_version(rule)) or self._may_retry(state, subject, rule, fan_out)
             ):
                 return
             self._is_due = True
         seed = second_seed(
-            rule, self._context, [bound.twin.history_head, raw or b"", *fan_out.values]
+            rule, self._context, [subject.twin.history_head, raw or b"", *fan_out.values]
         )
-        after = self._reach(state, bound, rule, action, fan_out, seed)
+        after = self._reach(state, subject, rule, action, fan_out, seed)
         state.put(key, after.encode(leaf_salt(seed, 0, b"fan-out")))
 
-    def _may_retry(self, state: Overlay, bound: Bound, rule: ActiveRule, fan_out: FanOut) -> bool:
+    def _may_retry(
+        self, state: Overlay, subject: TwinWithRules, rule: ActiveRule, fan_out: FanOut
+    ) -> bool:
         """Returns whether a trigger tries the skipped twins of a finished fan-out again.
 
         That sends old commands and values on purpose, so it is not left to mirrors or strangers.
         """
-        author, prefix = self._context.authors[0], _skipped_prefix(bound, rule)
+        author, prefix = self._context.authors[0], _skipped_prefix(subject, rule)
         return (
             Feature.FAN_OUT_RETRIES.is_in(self._context.protocol)
             and fan_out.version == _version(rule)
             and author.role is Role.ADMIN
-            and author.member in (bound.twin.owner, rule.member)
+            and author.member in (subject.twin.owner, rule.member)
             and len(state.keys_after(prefix, prefix, 1)) > 0
         )
 
     def _next_targets(
-        self, state: Overlay, bound: Bound, rule: ActiveRule, action: Action, fan_out: FanOut
+        self,
+        state: Overlay,
+        subject: TwinWithRules,
+        rule: ActiveRule,
+        action: Action,
+        fan_out: FanOut,
     ) -> list[str]:
         """Returns a page of the related or skipped twins; after the end, only of the skipped."""
-        skipped = _skipped_prefix(bound, rule)
+        skipped = _skipped_prefix(subject, rule)
         if fan_out.finished:
             return _ids_after(state, skipped, fan_out.cursor) or _ids_after(state, skipped, "")
-        targets = _ids_after(state, _related_prefix(bound, action), fan_out.cursor)
+        targets = _ids_after(state, _related_prefix(subject, action), fan_out.cursor)
         if not Feature.FAN_OUT_RETRIES.is_in(self._context.protocol):
             return targets
         # It clears what an earlier firing has skipped, also if that is not related any more.
@@ -243,26 +260,26 @@ class RulePass:
     def _reach(
         self,
         state: Overlay,
-        bound: Bound,
+        subject: TwinWithRules,
         rule: ActiveRule,
         action: Action,
         fan_out: FanOut,
         seed: bytes,
     ) -> FanOut:
         """Acts on the next related twins, each by a firing of its own, and returns the progress."""
-        budget, cause = self._budget, self.done.cause(bound, fan_out.time_us)
-        targets = self._next_targets(state, bound, rule, action, fan_out)
+        budget, cause = self._budget, self.done.cause(subject, fan_out.time_us)
+        targets = self._next_targets(state, subject, rule, action, fan_out)
         values = [to_wire(decode_leaf(each)) if each else None for each in fan_out.values]
-        inputs, share = self.done.inputs(state, bound, rule), budget.limit // _PART_SHARES
+        inputs, share = self.done.inputs(state, subject, rule), budget.limit // _PART_SHARES
         cursor, taken, done, failed = fan_out.cursor, 0, fan_out.done, fan_out.failed
-        related, skipped = _related_prefix(bound, action), _skipped_prefix(bound, rule)
+        related, skipped = _related_prefix(subject, action), _skipped_prefix(subject, rule)
         for target in targets:
             if budget.used + 2 * share > budget.limit:  # the second share is for what follows
                 break
             offer_interpreter_lock()
             budget.charge(FIRING_WORK)
             cursor, taken, is_refused = target, taken + 1, False
-            firing = Firing(rule, bound, cause, seed)
+            firing = Firing(rule, subject, cause, seed)
             firing.related_id = target
             if state.get(related + target.encode()) is not None:
                 firing.operations = plan_action(action, target, cause, values)
@@ -287,19 +304,19 @@ class RulePass:
             else:
                 state.delete(key)
 
-    def _notify(self, state: Overlay, bound: Bound, rule: ActiveRule) -> None:
+    def _notify(self, state: Overlay, subject: TwinWithRules, rule: ActiveRule) -> None:
         """Raises an event for each way around a rule with terms that this transaction may be."""
-        if not bound.details and not bound.failed:
+        if not subject.details and not subject.failed:
             return
-        removed = bound.unrelated
+        removed = subject.unrelated
         notices = (
-            (NOTICE_MIGRATED, bound.is_migrated),
+            (NOTICE_MIGRATED, subject.is_migrated),
             (NOTICE_UNRELATED, len(removed) > 0 and not removed.isdisjoint(rule.relationships)),
-            (NOTICE_FAILED, rule in bound.failed),
+            (NOTICE_FAILED, rule in subject.failed),
         )
         for name, applies in notices:
             if applies:
-                self.done.notify(state, bound, rule, name)
+                self.done.notify(state, subject, rule, name)
 
 
 def _by_twin(details: list[Detail]) -> dict[str, list[Detail]]:
@@ -313,16 +330,16 @@ def _version(rule: ActiveRule) -> int:
     return records.split_version_name(rule.name)[1]
 
 
-def _fan_out_key(bound: Bound, rule: ActiveRule) -> bytes:
-    return fan_out_key(bound.twin.twin_id, rule.full_name)
+def _fan_out_key(subject: TwinWithRules, rule: ActiveRule) -> bytes:
+    return fan_out_key(subject.twin.twin_id, rule.full_name)
 
 
-def _related_prefix(bound: Bound, action: Action) -> bytes:
-    return f"relationship/{bound.twin.twin_id}/{action.relationship}/".encode()
+def _related_prefix(subject: TwinWithRules, action: Action) -> bytes:
+    return f"relationship/{subject.twin.twin_id}/{action.relationship}/".encode()
 
 
-def _skipped_prefix(bound: Bound, rule: ActiveRule) -> bytes:
-    return skipped_prefix(bound.twin.twin_id, rule.full_name)
+def _skipped_prefix(subject: TwinWithRules, rule: ActiveRule) -> bytes:
+    return skipped_prefix(subject.twin.twin_id, rule.full_name)
 
 
 def _ids_after(state: Overlay, prefix: bytes, cursor: str) -> list[str]:
@@ -334,12 +351,12 @@ def _begin(
     state: Overlay, firing: Firing, values: tuple[bytes, ...], begun: dict[bytes, FanOut]
 ) -> None:
     """Begins a firing's fan-out. It takes the place of the last one, unless that loses values."""
-    bound, rule, action = firing.bound, firing.rule, firing.rule.definition.fan_out
+    subject, rule, action = firing.subject, firing.rule, firing.rule.definition.fan_out
     if action is None:
         return
-    key, skipped = _fan_out_key(bound, rule), _skipped_prefix(bound, rule)
+    key, skipped = _fan_out_key(subject, rule), _skipped_prefix(subject, rule)
     if b"" in values:
-        last = begun.get(key) or find_fan_out(state, bound.twin.twin_id, rule.full_name)
+        last = begun.get(key) or find_fan_out(state, subject.twin.twin_id, rule.full_name)
         if (
             last is not None
             and last.version == _version(rule)
@@ -348,5 +365,5 @@ def _begin(
             if drops_desired(action, values, last.values):
                 return
             values = tuple([new or old for new, old in zip(values, last.values, strict=True)])
-    total = tallies.named_count(state, bound.twin.twin_id, action.relationship)
+    total = tallies.named_count(state, subject.twin.twin_id, action.relationship)
     begun[key] = FanOut(_version(rule), firing.cause.time_us, values, total)

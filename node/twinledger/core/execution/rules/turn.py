@@ -20,7 +20,7 @@ from twinledger.core.twins.reading import find_twin
 from twinledger.core.twins.records import SeriesSpan
 from twinledger.core.twins.rules import old_data, records
 from twinledger.core.twins.rules.deciding import Budget, Read, as_failure
-from twinledger.core.twins.rules.definitions import Second
+from twinledger.core.twins.rules.definitions import Edition2Clauses
 from twinledger.core.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.core.twins.rules.expressions import BEFORE
 from twinledger.core.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
@@ -45,7 +45,7 @@ _NONE: Final = frozenset[str]()
 
 
 @final
-class Bound:
+class TwinWithRules:
     """A changed twin with the rules in force for it. No effect changes its owner or policy.
 
     Attributes:
@@ -112,7 +112,7 @@ class Firing:
 
     Attributes:
         rule: The rule.
-        bound: The twin.
+        subject: The twin.
         cause: The times.
         seed: The secret from which the salts of its effects and the ids of new twins follow.
         operations: Its effects.
@@ -124,7 +124,6 @@ class Firing:
     """
 
     __slots__ = (
-        "bound",
         "cause",
         "error",
         "left_out",
@@ -133,12 +132,13 @@ class Firing:
         "related_id",
         "rule",
         "seed",
+        "subject",
         "values",
     )
 
-    def __init__(self, rule: ActiveRule, bound: Bound, cause: Cause, seed: bytes) -> None:
+    def __init__(self, rule: ActiveRule, subject: TwinWithRules, cause: Cause, seed: bytes) -> None:
         self.rule: Final = rule
-        self.bound: Final = bound
+        self.subject: Final = subject
         self.cause: Final = cause
         self.seed: Final = seed
         self.operations: list[Operation] = []
@@ -207,9 +207,9 @@ class Turn:
         context: Context,
         budget: Budget,
         states: tuple[Overlay, Overlay],
-        bound: Bound,
+        subject: TwinWithRules,
         rule: ActiveRule,
-        second: Second,
+        second: Edition2Clauses,
     ) -> None:
         """Takes the state before the transaction and its draft as `states`."""
         self.firings: Final[list[Firing]] = []
@@ -218,12 +218,12 @@ class Turn:
         self._budget: Final = budget
         self._before: Final = states[0]
         self._state: Final = states[1]
-        self._bound: Final = bound
+        self._bound: Final = subject
         self._rule: Final = rule
         self._second: Final = second
-        self._inputs: Final = Inputs(states[1], bound.twin, bound.access, rule, budget)
+        self._inputs: Final = Inputs(states[1], subject.twin, subject.access, rule, budget)
         self._earlier: Final = self._inputs.at(states[0])
-        self._memory: Final = Memory(context, budget, states[1], bound.twin, rule)
+        self._memory: Final = Memory(context, budget, states[1], subject.twin, rule)
 
     def take(self) -> bool:
         """Decides, and returns whether the rule acts or remembers something new."""
@@ -287,10 +287,12 @@ class Turn:
 
     def support(self, is_past: bool, begins: bool) -> Reading | None:
         """Returns the reading that bears the condition out, before the transaction or after it."""
-        states, bound = (self._before, self._before if is_past else self._state), self._bound
-        if not is_past and any(each in bound.related for each in self._second.relationships):
+        states, subject = (self._before, self._before if is_past else self._state), self._bound
+        if not is_past and any(each in subject.related for each in self._second.relationships):
             return Reading(self._context.time_us, self._context.time_us)  # the new relationship
-        return support(states, bound.twin, bound.access, self._rule, self._budget, begins=begins)
+        return support(
+            states, subject.twin, subject.access, self._rule, self._budget, begins=begins
+        )
 
     def written_us(self, is_past: bool) -> int:
         """Returns the last sign of life of the values that must be silent, or 0."""

@@ -144,7 +144,7 @@ def ask(state: StateDraft, operation: AskApproval, context: Context) -> Event:
         twins=operation.twins,
         seats=tuple([approvals.Seat(party.text) for party in operation.parties]),
         required=operation.required,
-        ground=approval_ground.ground_of(state, operation.twins, salt),
+        ground=approval_ground.twin_terms_hash(state, operation.twins, salt),
         salt=salt,
     )
     _add_to_open_list(state, approval, operation.size)

@@ -142,8 +142,8 @@ class Terms:
         self.binds: Final[bool] = follows or len(parties) > 0
 
 
-class Second:
-    """The additions of the second edition to a rule, and what follows from its expressions.
+class Edition2Clauses:
+    """The clauses that the second edition adds to a rule, and what follows from its expressions.
 
     Attributes:
         terms: Its terms.
@@ -236,7 +236,7 @@ class Definition:
         path: str = "",
         dead_time_us: int = 0,
         actions: tuple[Action, ...] = (),
-        second: Second | None = None,
+        second: Edition2Clauses | None = None,
     ) -> None:
         self.name: Final = name
         self.scope: Final = scope
@@ -374,7 +374,7 @@ def definition_from_canonical(scope: str, fields: Any) -> Definition:
         actions = tuple([_action_from_canonical(each) for each in fields["actions"]])
         if more := fields.get("second"):
             terms = Terms(more["follows"], tuple(more["parties"]))
-            second = Second(
+            second = Edition2Clauses(
                 terms,
                 more["duration_us"],
                 tuple(more["silent"]),

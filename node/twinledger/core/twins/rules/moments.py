@@ -12,7 +12,7 @@ from typing import Any, Final, final
 
 from twinledger.core.twins.change import Detail
 from twinledger.core.twins.rules.deciding import Budget, Read, entry_at, leaf_keys
-from twinledger.core.twins.rules.definitions import Second
+from twinledger.core.twins.rules.definitions import Edition2Clauses
 from twinledger.core.twins.rules.evaluating import MISSING
 from twinledger.core.twins.rules.expressions import BEFORE, HAD
 
@@ -140,7 +140,7 @@ class Moments:
         self._columns: Final[list[_Column]] = []
         self._by_path: Final[dict[str, _Column]] = {}
 
-    def add(self, second: Second, arrivals: dict[str, Arrivals]) -> None:
+    def add(self, second: Edition2Clauses, arrivals: dict[str, Arrivals]) -> None:
         """Takes those of a transaction's samples that a rule reads, given them by their series."""
         if not arrivals:
             return

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from twinledger.core.twins.rules.deciding import Budget, holds
-from twinledger.core.twins.rules.definitions import Second
+from twinledger.core.twins.rules.definitions import Edition2Clauses
 from twinledger.core.twins.rules.expressions import Node
 from twinledger.core.twins.rules.moments import NO_TIME, Moments
 
 
 def violation_us(
-    condition: Node, second: Second, moments: Moments, now_us: int, budget: Budget
+    condition: Node, second: Edition2Clauses, moments: Moments, now_us: int, budget: Budget
 ) -> int | None:
     """Returns None if a requirement is true at every moment; else a sample's time, or `NO_TIME`."""
     read = moments.read

@@ -25,7 +25,7 @@ from twinledger.core.ledger.limits import HOUR_US
 from twinledger.core.ledger.receipt import UNKNOWN_DURATION
 from twinledger.core.twins.rules import old_data
 from twinledger.core.twins.rules.deciding import Budget, Read, as_failure, is_true
-from twinledger.core.twins.rules.definitions import Definition, Second
+from twinledger.core.twins.rules.definitions import Definition, Edition2Clauses
 from twinledger.core.twins.rules.evaluating import EvaluationError
 from twinledger.core.twins.rules.moments import NO_TIME, Moments
 from twinledger.core.twins.rules.old_data import NEWS, NO_DEBT, OLD_US, Age, Debt, of_moment
@@ -65,7 +65,7 @@ class Subject(Protocol):
         ...
 
 
-def due_us(second: Second, run: Run, written_us: int) -> int | None:
+def due_us(second: Edition2Clauses, run: Run, written_us: int) -> int | None:
     """Returns the block time at which a run fires if its condition stays true; None if it has."""
     if not second.silent:
         return None if run.acted_us else run.until_us
@@ -74,7 +74,7 @@ def due_us(second: Second, run: Run, written_us: int) -> int | None:
     return max(run.until_us, written_us + second.duration_us)
 
 
-def late_gap_us(second: Second) -> int:
+def late_gap_us(second: Edition2Clauses) -> int:
     """Returns how far apart two late samples of a run may be. The ledger sees none between them."""
     return max(HOUR_US, second.duration_us)
 
@@ -91,7 +91,7 @@ class Watcher:
     def __init__(
         self,
         definition: Definition,
-        second: Second,
+        second: Edition2Clauses,
         subject: Subject,
         now_us: int,
         budget: Budget,

@@ -25,8 +25,8 @@ from twinledger.core.twins.rules.definitions import (
     Action,
     ActionKind,
     Definition,
+    Edition2Clauses,
     RuleKind,
-    Second,
     Terms,
     model_scope,
     overlap,
@@ -76,7 +76,7 @@ def protocol_of_definition(message: rule_pb2.RuleDefinition) -> int:
     )
 
 
-def _read_second(message: rule_pb2.RuleDefinition, rule: Definition) -> Second:
+def _read_second(message: rule_pb2.RuleDefinition, rule: Definition) -> Edition2Clauses:
     edition, when = message.second, message.when
     is_registered = message.model.startswith(CHECKED_PREFIX)
     _check(is_registered or not edition.subtypes, "only a registered model has subtypes")
@@ -100,7 +100,7 @@ def _read_second(message: rule_pb2.RuleDefinition, rule: Definition) -> Second:
         only_raises = all(each.kind is ActionKind.RAISE for each in rule.actions)
         _check(only_raises, "a total can only raise events")
     terms = Terms(edition.follows, parties)
-    second = Second(
+    second = Edition2Clauses(
         terms,
         when.duration_us,
         silent,
@@ -117,7 +117,7 @@ def _read_second(message: rule_pb2.RuleDefinition, rule: Definition) -> Second:
     return second
 
 
-def _check_protection(rule: Definition, second: Second) -> None:
+def _check_protection(rule: Definition, second: Edition2Clauses) -> None:
     """Refuses a line that would promise more than it holds: it ends at the rule's own twin."""
     words = second.protects
     is_known = all(each in PROTECTABLE for each in words) and _ascends(words)
