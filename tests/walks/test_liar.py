@@ -29,7 +29,8 @@ from twinledger.consensus.transitions import election, roles
 from twinledger.core.ledger.roles import Role
 from twinledger.server.certifying.heads import Heads
 from twinledger.server.ordering.replica import Replica
-from twinledger.server.ordering.submission import Expired, Submission
+from twinledger.server.ordering.statuses import Expired
+from twinledger.server.ordering.submission import Submission
 from twinledger.server.peers.transport import Transport
 from twinledger.server.services.outcomes import Outcomes
 from twinledger.system.rpc import NotAccepted

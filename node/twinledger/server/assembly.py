@@ -48,7 +48,7 @@ from twinledger.server.ordering.proposer import Proposer
 from twinledger.server.ordering.reads import ReadHeights
 from twinledger.server.ordering.reconfiguration import ConfigurationCheck, Reconfigurer
 from twinledger.server.ordering.replica import Replica, ReplicaCallbacks
-from twinledger.server.ordering.screening import Screening
+from twinledger.server.ordering.screening.screen import Screening
 from twinledger.server.ordering.submission import Submission
 from twinledger.server.ordering.watchers import Watchers
 from twinledger.server.peers.dialling import Dialling
@@ -117,12 +117,14 @@ class Components:
         self.watchers = Watchers()
         self.rounds = Rounds()
 
+        # Consensus and certification.
         transport = self._build_transport()
         keeper = restore_keeper(resources, transport.clock.real_us)
         self.replica = replica = self._build_replica(transport, keeper)
         self.reads = ReadHeights(replica)
         self.heads = self._build_heads(keeper)
 
+        # The path of a transaction.
         limits = resources.configuration.pool
         self.pool = Pool(limits.max_transactions, limits.max_bytes)
         self.preparation = Preparation(threads.checks, resources.limits, folder.chain_id)
@@ -132,6 +134,7 @@ class Components:
         self.submission = self._build_submission(parent)
         self.applier = self._build_applier(parent, protocol_versions)
 
+        # Monitoring, and changes of the voters.
         self.monitors = self._build_monitors()
         self.readiness = Readiness(replica, chain, self.monitors, resources.records.known_height)
         self.reconfigurer = Reconfigurer(
@@ -141,13 +144,17 @@ class Components:
             call_for_another=self.monitors.leader.call,
         )
         self.growth = GrowthWatch(folder, resources.configuration.storage.min_free_mib << 20)
-        self.archive = Archive(resources.configuration.storage.archive)
-        self.snapshot_fetcher = SnapshotFetcher(replica, folder, threads.snapshots, threads.disk)
+
+        # Private data.
         self.holdings = self._build_holdings()
         self.holder_channels = HolderChannels(lambda: load_consortium(chain.newest))
         self.holder_channels.follow(diallings(resources))
         self.transfers = Transfers(self.holdings, self.holder_channels, resources)
         self.segments = Segments(self.holdings, self.holder_channels, resources)
+
+        # Snapshots.
+        self.archive = Archive(resources.configuration.storage.archive)
+        self.snapshot_fetcher = SnapshotFetcher(replica, folder, threads.snapshots, threads.disk)
         self.snapshot_taker = self._build_snapshot_taker()
 
     async def replicate(self) -> None:
@@ -164,6 +171,7 @@ class Components:
     async def executed(self, execution: Execution) -> None:
         """Notifies the parts of a block that was executed and stored."""
         height = execution.header.height
+        # First, so that a reader who is woken below finds the block's segments queued.
         self.segments.policy.executed(execution)
         await self.submission.executed(execution)
         self.notifier.advance(height)
@@ -202,6 +210,7 @@ class Components:
         self.rounds.stir()
 
     def _is_needed(self, peer: NodeId) -> bool:
+        """Returns whether the connected voters are no majority without this peer."""
         return bool(lacking_majority(self.replica, self._resources.folder.node_id, without=peer))
 
     def _leadership_changed(self) -> None:
@@ -224,6 +233,7 @@ class Components:
         await self.submission.recheck_refused(refused)
 
     def _refusal(self) -> LedgerError | None:
+        """Returns why this node accepts no transactions now; None if it accepts them."""
         return LedgerError(Code.STOPPING) if self.stopping else self.monitors.refusal()
 
     def _certified_height(self) -> int:
@@ -249,7 +259,7 @@ class Components:
     def _build_replica(self, transport: Transport, keeper: HeadKeeper) -> Replica:
         resources = self._resources
         return Replica(
-            core=_core(resources),
+            core=_build_raft(resources),
             log=resources.stores.log,
             transport=transport,
             disk=self.threads.disk,
@@ -286,11 +296,11 @@ class Components:
             set_number=load_consortium(stores.chain).set_number,
             diverged=DivergenceFinder(keeper.own, stores.chain, queries).examine,
         )
-        opening = opening_height(stores.chain, epoch_of(keeper.own.origin))
+        epoch_start = opening_height(stores.chain, epoch_of(keeper.own.origin))
         if heads.certificate is not None:
             self.notifier.certify(heads.certificate.checkpoint.height)
-        elif opening is not None:
-            self.notifier.certify(opening - 1)  # by the witnesses of the previous epoch
+        elif epoch_start is not None:
+            self.notifier.certify(epoch_start - 1)  # by the witnesses of the previous epoch
         return heads
 
     def _build_screening(self) -> Screening:
@@ -324,7 +334,7 @@ class Components:
             screening=self.screening,
             limits=self._resources.limits,
             block_time_us=parent.time_us,
-            refusing=self._refusal,
+            current_refusal=self._refusal,
             allowance=self.allowance,
         )
 
@@ -429,24 +439,28 @@ def diallings(resources: Resources) -> list[tuple[NodeId, Dialling]]:
 
 
 def _hard_state(resources: Resources) -> HardState:
+    """Returns the stored term and vote; after a recovery, at least the new epoch's first term."""
     stored, recovery = resources.stores.log.hard_state, resources.recovery
-    opening = opening_term(recovery) if recovery else stored.term
-    return stored if stored.term >= opening else HardState(opening, None)
+    first_term = opening_term(recovery) if recovery else stored.term
+    return stored if stored.term >= first_term else HardState(first_term, None)
 
 
-def _core(resources: Resources) -> Raft:
-    ticks, log = resources.configuration.consensus, resources.stores.log
+def _build_raft(resources: Resources) -> Raft:
+    """Returns the consensus core, at the position that the stores have reached."""
+    timing, log = resources.configuration.consensus, resources.stores.log
     applied = resources.stores.chain.applied_height or 0
-    draw, recovery = random.SystemRandom(), resources.recovery
+    randomness, recovery = random.SystemRandom(), resources.recovery
+    if recovery:
+        initial_voters = tuple(node.node_id for _, node in opened_nodes(recovery))
+    else:
+        initial_voters = resources.records.others_later
     settings = Settings(
         node=resources.folder.node_id,
-        next_election_timeout=lambda shortest: draw.randrange(shortest, 2 * shortest),
-        election_ticks=ticks.election_ticks,
-        heartbeat_ticks=ticks.heartbeat_ticks,
-        initial_voters=tuple(node.node_id for _, node in opened_nodes(recovery))
-        if recovery
-        else resources.records.others_later,
-        follow_few=ticks.follow_few,
+        next_election_timeout=lambda shortest: randomness.randrange(shortest, 2 * shortest),
+        election_ticks=timing.election_ticks,
+        heartbeat_ticks=timing.heartbeat_ticks,
+        initial_voters=initial_voters,
+        follow_few=timing.follow_few,
     )
     return Raft(
         settings,

@@ -50,7 +50,7 @@ from twinledger.core.twins.access_rules import Permission
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry
-from twinledger.server.ordering.proposer import FORWARD_BYTES
+from twinledger.server.ordering.forwarding import FORWARD_BYTES
 from twinledger.server.peers.consensus_wire import encode
 from twinledger.system.credentials.channels import open_channel
 from twinledger.system.credentials.node_keys import NodeKeys

@@ -28,11 +28,11 @@ from twinledger.core.ledger.limits import Limits
 from twinledger.core.ledger.transaction import TransactionId
 from twinledger.server.clock import machine_us
 from twinledger.server.ordering.commit_notifier import CommitNotifier
-from twinledger.server.ordering.deferring import Deferring
 from twinledger.server.ordering.fair_queue import Account
 from twinledger.server.ordering.pool import Pool
 from twinledger.server.ordering.proposer import Proposer
 from twinledger.server.ordering.replica import Replica
+from twinledger.server.ordering.screening.deferring import Deferring
 from twinledger.server.peers.dialling import Dialling
 from twinledger.server.peers.transport import Transport
 from twinledger.simulation.process import SimulatedSignatures

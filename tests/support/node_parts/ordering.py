@@ -19,7 +19,7 @@ from twinledger.server.ordering.default_allowance import DefaultAllowance
 from twinledger.server.ordering.fair_queue import Account
 from twinledger.server.ordering.preparation import Preparation
 from twinledger.server.ordering.reads import ReadHeights
-from twinledger.server.ordering.screening import Screening
+from twinledger.server.ordering.screening.screen import Screening
 from twinledger.server.ordering.submission import Submission
 from twinledger.v1.peer_service_pb2 import ForwardRefusal
 
@@ -99,7 +99,7 @@ def world(folder: Path) -> Iterator[World]:
             screening=screening,
             limits=lambda: limits_of(store),
             block_time_us=0,
-            refusing=lambda: None,
+            current_refusal=lambda: None,
             allowance=DefaultAllowance(0),
         )
         yield World(chain, node, submission)

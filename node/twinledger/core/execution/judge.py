@@ -1,4 +1,12 @@
-"""Judging the transactions of one block, one after the other."""
+"""Judges the transactions of one block, one after the other, and writes their receipts.
+
+A transaction ends in one of three ways:
+
+* *Not consumed*: it is malformed, expired, repeated or badly signed. Its id stays free, so that a
+  corrupted copy cannot keep the real transaction from taking effect.
+* *Rejected*: an operation or a rule refused it. Its id is used up, and its changes are dropped.
+* *Committed*: all its operations took effect, and then the approvals and rules that they set off.
+"""
 
 from __future__ import annotations
 
@@ -66,7 +74,7 @@ class BlockJudge:
         agreed: Consortium,
         meter: Meter | None = None,
     ) -> None:
-        """A trial needs no `meter`, which changes no outcome."""
+        """The `meter` counts allowances. It changes no outcome, so a simulation needs none."""
         self.draft = Overlay(state)
         self.receipts: list[bytes] = []
         self.consumed: list[Consumed] = []
@@ -81,14 +89,15 @@ class BlockJudge:
         self._chain_id = chain_id
         self._agreed = agreed
         self._meter = meter
-        self._used: set[TransactionId] = set()
+        self._consumed_ids: set[TransactionId] = set()
         self._identities: dict[IdentityName, IdentityRecord] = {}
-        """The authors' records in `draft`. An operation that may end a key empties it."""
-        self._book = RuleBook(agreed)
+        """The authors' records in `draft`. Emptied by any operation that may end a key."""
+        self._rule_book = RuleBook(agreed)
         self._protocol = load_protocol(state).at(height)
         self._approval_pass: ApprovalPass | None = None
         self._rule_pass: RulePass | None = None
-        self._work = 0
+        """The passes of the current transaction, kept here so that they outlive a failure."""
+        self._block_work = 0
         """The work of the transactions so far, with what they used of their budgets."""
 
     def has_room_for(self, prepared: Prepared) -> bool:
@@ -96,17 +105,17 @@ class BlockJudge:
 
         The first always fits, because a transaction with more work than a block is malformed.
         """
-        work = _work_of(self._under_protocol(prepared))
-        return self._work + work <= self._agreed.limits.max_block_work
+        work = _work_of(self._checked_for_protocol(prepared))
+        return self._block_work + work <= self._agreed.limits.max_block_work
 
     def execute(self, prepared: Prepared) -> None:
         """Executes or refuses the block's next transaction, and adds its receipt."""
         offer_interpreter_lock()
-        prepared = self._under_protocol(prepared)
-        self._work += _work_of(prepared)
+        prepared = self._checked_for_protocol(prepared)
+        self._block_work += _work_of(prepared)
         self.receipts.append(self._receipt_of(len(self.receipts), prepared))
 
-    def _under_protocol(self, prepared: Prepared) -> Prepared:
+    def _checked_for_protocol(self, prepared: Prepared) -> Prepared:
         """Returns a transaction as malformed if this block's protocol version cannot parse it."""
         transaction = prepared.transaction
         if transaction is None or transaction.protocol == FIRST_VERSION:
@@ -115,32 +124,33 @@ class BlockJudge:
         return prepared if error is None else Prepared(prepared.raw, None, error, prepared.limits)
 
     def _receipt_of(self, index: int, prepared: Prepared) -> bytes:
+        """Judges the transaction at an index of the block, and returns its encoded receipt."""
         transaction = prepared.transaction
         if transaction is None:
             return self._not_consumed(index, b"", prepared.error or LedgerError(Code.MALFORMED))
-        authors = self._state.attempt(self._admit, transaction, prepared.error)
+        authors = self._state.attempt(self._check_before_operations, transaction, prepared.error)
         if isinstance(authors, LedgerError):
             return self._not_consumed(index, transaction.id, authors)
-        self._used.add(transaction.id)
+        self._consumed_ids.add(transaction.id)
         self.consumed.append(Consumed(transaction.id, index))
         self.expiries.append(transaction.expires_at_us)
-        return self._execute(index, transaction, authors)
+        return self._run_operations(index, transaction, authors)
 
-    def _admit(
+    def _check_before_operations(
         self, transaction: Transaction, prepared_error: LedgerError | None
     ) -> tuple[IdentityRecord, ...]:
-        """Runs the checks before the operations. A failure here leaves the id unused."""
+        """Returns the authors' records, or raises. A failure here leaves the id unused."""
         check_chain(transaction, self._chain_id)
         check_time(transaction, self._time_us, self._agreed.limits)
         authors = check_signers(transaction, self.draft, self._time_us, self._identities)
         if prepared_error is not None:
             raise prepared_error  # the result of verifying the signatures
         transaction_id, expires_at_us = transaction.id, transaction.expires_at_us
-        if transaction_id in self._used or self._state.seen(transaction_id, expires_at_us):
+        if transaction_id in self._consumed_ids or self._state.seen(transaction_id, expires_at_us):
             raise LedgerError(Code.DUPLICATE)
         return authors
 
-    def _execute(
+    def _run_operations(
         self, index: int, transaction: Transaction, authors: tuple[IdentityRecord, ...]
     ) -> bytes:
         """Applies all operations and the rules after them, on an overlay that a failure drops."""
@@ -150,20 +160,23 @@ class BlockJudge:
         approvals, self._approval_pass = self._approval_pass, None
         rules, self._rule_pass = self._rule_pass, None
         work = self._count_work(transaction, authors[0], budget)
-        if error is not None:
+
+        if error is not None:  # rejected
             if rules is None and error.code is Code.RULE_TOO_COSTLY:  # before any rule ran
                 error = LedgerError(Code.TOO_MUCH_REPLACED, f"that is work beyond {budget.limit:,}")
             self.note_fault(transaction.id, error)
-            failed = len(events) if approvals is None else approvals.failed_operation
+            failed_at = len(events) if approvals is None else approvals.failed_operation
             if rules is not None and rules.failed_operation < len(transaction.operations):
-                failed = rules.failed_operation  # else an approval's effect caused it
+                failed_at = rules.failed_operation  # else an approval's effect caused it
             author, detail = authors[0].identity, stored_detail(error.detail)
-            self.refusals.append(Refusal(index, error.code.value, failed, author, detail))
+            self.refusals.append(Refusal(index, error.code.value, failed_at, author, detail))
             receipt = encode_receipt(transaction.id, Outcome.REJECTED, [])
             work.size += INDEX_BYTES + len(transaction.raw) + len(receipt)
             if self._meter is not None:
                 self._meter.count(self.draft, transaction, authors[0], receipt, None)
             return receipt
+
+        # Committed.
         for position, event in enumerate(events):
             if event.version > 0:  # only twins have versions
                 twin_id = TwinId(event.subject)
@@ -192,7 +205,7 @@ class BlockJudge:
             work = self.work[author.identity] = AuthorWork(author)
         work.own += transaction.work
         work.rules += budget.used
-        self._work += budget.used
+        self._block_work += budget.used
         return work
 
     def _apply(
@@ -205,11 +218,11 @@ class BlockJudge:
         budget: Budget,
     ) -> None:
         """Applies the operations in order, then approvals and rules, and appends their events."""
-        authors_may_differ = False
+        keys_may_have_ended = False
         details: list[Detail] | None = [] if Feature.SECOND_EDITION.is_in(self._protocol) else None
         for operation_index, operation in enumerate(transaction.operations):
             offer_interpreter_lock()
-            if authors_may_differ:
+            if keys_may_have_ended:
                 authors = check_signers(transaction, draft, self._time_us)
             context = Context(
                 self._chain_id,
@@ -226,11 +239,11 @@ class BlockJudge:
                 self._protocol,
             )
             events.append(operation.kind.apply(draft, operation.value, context))
-            authors_may_differ = operation.kind.may_end_keys
-            if authors_may_differ:
+            keys_may_have_ended = operation.kind.may_end_keys
+            if keys_may_have_ended:
                 self._identities.clear()
         if Feature.APPROVALS.is_in(transaction.protocol) and any(
-            each.kind is EventKind.APPROVED for each in events
+            event.kind is EventKind.APPROVED for event in events
         ):
             self._identities.clear()
             self._approval_pass = ApprovalPass(self._state, context, events)
@@ -240,26 +253,32 @@ class BlockJudge:
     def _apply_rules(
         self, draft: Overlay, context: Context, events: list[Event], budget: Budget
     ) -> None:
-        book = self._book
+        """Runs the rules of the twins that the transaction has changed or touched."""
+        book = self._rule_book
         if changes_rules(events):
             # The transaction may yet be rejected, so nothing that it reads may be remembered.
-            book, self._book = RuleBook(self._agreed), RuleBook(self._agreed)
+            book, self._rule_book = RuleBook(self._agreed), RuleBook(self._agreed)
         changed = changed_twins(book, draft, events, budget)
         details: list[Detail] = [*context.details] if context.details else _NO_DETAILS
         if details:
             changed += touched_twins(book, draft, events, details, budget)
-        if changed or (details and any(it.kind is EventKind.RULE_TRIGGERED for it in details)):
+        if changed or (
+            details and any(detail.kind is EventKind.RULE_TRIGGERED for detail in details)
+        ):
             self._rule_pass = RulePass(self._state, book, self.draft, context, events, budget)
             self._rule_pass.run(draft, changed, details)
 
     def _not_consumed(self, index: int, transaction_id: bytes, error: LedgerError) -> bytes:
-        """Records the code alone: a leader can fill a block with tiny transactions that fail."""
+        """Refuses a transaction without using up its id.
+
+        Only the error's code is recorded: a leader can fill a block with tiny failing transactions.
+        """
         self.note_fault(transaction_id, error)
         self.refusals.append(Refusal(index, error.code.value, None))
         return NOT_CONSUMED_BYTES
 
     def note_fault(self, transaction_id: bytes, error: LedgerError) -> None:
-        """Records a refusal for the node's log if this program did not foresee it."""
+        """Records an error for the node's log if it is a bug in this program."""
         if error.code is Code.EXECUTION_FAULT:
             self.faults.append(Fault(transaction_id, error))
 

@@ -1,4 +1,8 @@
-"""Executing a block: the pure function every node must agree on."""
+"""Executes a block: the pure function on which every node must agree.
+
+`step` judges the block's transactions one by one (``judge``), records a change of the voters,
+updates the Merkle trees (``trees``), and derives the header from the result.
+"""
 
 from __future__ import annotations
 
@@ -75,75 +79,88 @@ def step(
     agreed = load_consortium(state)
     height, time_us = parent.height + 1, max(parent.time_us, block.body.time_us)
     protocol = refuse_unknown_protocol(state, height, knows)
-    own = OwnState(state)
-    judge = BlockJudge(own, height, time_us, chain_id, agreed, Meter.of(state, height, time_us))
+    own_state = OwnState(state)
+    judge = BlockJudge(
+        own_state, height, time_us, chain_id, agreed, Meter.of(state, height, time_us)
+    )
+
     for transaction in _candidates(block, prepared, agreed.limits, chain_id):
         if not judge.has_room_for(transaction):
             break
         judge.execute(transaction)
     if block.configuration is not None:
-        _record_votes(own, judge, block.configuration, parent, chain_id)
-    _count_one_change(judge.draft, state)
-    begun = protocol.after_block(height)
-    if begun is not protocol and judge.draft.changed(PROTOCOL_KEY) is None:
-        judge.draft.put(PROTOCOL_KEY, begun.encode())
+        _record_voters(own_state, judge, block.configuration, parent, chain_id)
+    _limit_set_number(judge.draft, state)
+
+    # An agreed protocol version may begin now, unless this block has agreed on another one.
+    next_protocol = protocol.after_block(height)
+    if next_protocol is not protocol and judge.draft.changed(PROTOCOL_KEY) is None:
+        judge.draft.put(PROTOCOL_KEY, next_protocol.encode())
+
     tree = update_trees(state, Branch(parent.state_root, parent.height), height, judge.draft)
-    return _seal(parent, block, time_us, judge, tree)
+    return _finish_block(parent, block, time_us, judge, tree)
 
 
 def _candidates(
     block: Block, prepared: Iterable[Prepared], limits: Limits, chain_id: bytes
 ) -> list[Prepared]:
     """Returns the transactions within the limits on size, prepared under these limits."""
-    ready = {each.raw: each for each in prepared if each.limits is limits or each.limits == limits}
-    return [ready.get(raw) or prepare(raw, limits, chain_id) for raw in block.within(limits)]
+    reusable = {
+        item.raw: item for item in prepared if item.limits is limits or item.limits == limits
+    }
+    return [reusable.get(raw) or prepare(raw, limits, chain_id) for raw in block.within(limits)]
 
 
-def _count_one_change(draft: Overlay, state: StateReader) -> None:
+def _limit_set_number(draft: Overlay, state: StateReader) -> None:
     """Raises the witness set's number by at most one, however many operations changed the set.
 
-    Proofs lead from set to set through the blocks that changed it, and need consecutive numbers.
+    A proof follows the witness sets from each change to the next, and needs consecutive numbers.
     """
     leaf = draft.changed(CONSORTIUM_KEY)
     if leaf is None:
         return
-    after, number = Consortium.decode(leaf), load_consortium(state).set_number + 1
-    if after.set_number > number:
-        draft.put(CONSORTIUM_KEY, replace(after, set_number=number).encode())
+    changed = Consortium.decode(leaf)
+    next_number = load_consortium(state).set_number + 1
+    if changed.set_number > next_number:
+        draft.put(CONSORTIUM_KEY, replace(changed, set_number=next_number).encode())
 
 
-def _record_votes(
-    own: OwnState, judge: BlockJudge, payload: bytes, parent: Parent, chain_id: bytes
+def _record_voters(
+    own_state: OwnState, judge: BlockJudge, payload: bytes, parent: Parent, chain_id: bytes
 ) -> None:
     """Stores a Raft configuration, and records in the consortium's leaf which nodes vote."""
     try:
         configuration = Configuration.decode(payload)
     except BadConfiguration:
         return  # followers refuse it; if it is in a log anyway, all nodes ignore it alike
-    if configuration.record:
-        _open_epoch(own, judge, configuration, parent, chain_id)
+    if configuration.record:  # a recovery file
+        _open_epoch(own_state, judge, configuration, parent, chain_id)
         return
     draft = judge.draft
     draft.put(CONFIGURATION_KEY, encode(payload))
     previous = load_consortium(draft)
-    after = with_votes(previous, configuration)
-    if after != previous:
-        draft.put(CONSORTIUM_KEY, after.encode())
+    changed = with_votes(previous, configuration)
+    if changed != previous:
+        draft.put(CONSORTIUM_KEY, changed.encode())
 
 
 def _open_epoch(
-    own: OwnState, judge: BlockJudge, configuration: Configuration, parent: Parent, chain_id: bytes
+    own_state: OwnState,
+    judge: BlockJudge,
+    configuration: Configuration,
+    parent: Parent,
+    chain_id: bytes,
 ) -> None:
-    """Opens a new epoch from a recovery file. One that the members did not sign has no effect."""
-    above, fork = Overlay(judge.draft), (parent.height, parent.header_hash)
-    opened = own.attempt(open_epoch, above, configuration, fork, chain_id)
-    if isinstance(opened, LedgerError):
-        judge.note_fault(b"", opened)
+    """Opens a new epoch from a recovery file. A file that fails its checks has no effect."""
+    epoch_draft, fork = Overlay(judge.draft), (parent.height, parent.header_hash)
+    result = own_state.attempt(open_epoch, epoch_draft, configuration, fork, chain_id)
+    if isinstance(result, LedgerError):
+        judge.note_fault(b"", result)
         return
-    judge.draft.merge(above)
+    judge.draft.merge(epoch_draft)
 
 
-def _seal(
+def _finish_block(
     parent: Parent, block: Block, time_us: int, judge: BlockJudge, tree: TreeUpdate
 ) -> Execution:
     """Derives the header, and returns it with everything that the block changed."""

@@ -1,4 +1,7 @@
-"""Executes committed entries in a dedicated thread, stores the blocks, and reports them."""
+"""Executes committed entries in a thread of their own, stores the blocks, and reports them.
+
+This is where the node calls `core.execution.step`. A block is stored before anybody hears of it.
+"""
 
 import asyncio
 import logging
@@ -9,12 +12,13 @@ from dataclasses import dataclass
 from itertools import zip_longest
 
 from twinledger.consensus import Entry
+from twinledger.core.execution.prepare import Prepared
 from twinledger.core.execution.results import Execution, Parent
 from twinledger.core.execution.step import limits_of, step
 from twinledger.server.open_files import when_files_open
 from twinledger.server.ordering.decoded_blocks import DecodedBlocks
+from twinledger.server.ordering.pacing import Pace
 from twinledger.server.ordering.preparation import Preparation
-from twinledger.server.ordering.proposer import Pace
 from twinledger.server.storage.chain.store import ChainStore
 
 logger = logging.getLogger(__name__)
@@ -32,7 +36,7 @@ class Applier:
     chain_id: bytes
     parent: Parent
     knows: Collection[int]
-    """The protocol versions that this program has."""
+    """The protocol versions that this program can execute."""
     before_store: Callable[[Execution], None]
     """Called in the thread, before a block is stored."""
     certified_height: Callable[[], int]
@@ -42,26 +46,26 @@ class Applier:
 
     async def run(
         self,
-        pages: "asyncio.Queue[Sequence[Entry]]",
+        committed: asyncio.Queue[Sequence[Entry]],
         executed: Callable[[Execution], Awaitable[None]],
     ) -> None:
-        """Executes pages for ever; awaits `executed` with each block after it is stored."""
+        """Executes entries until cancelled, and awaits `executed` with each stored block."""
         loop = asyncio.get_running_loop()
         while True:
-            page = await pages.get()
-            for entry, following in zip_longest(page, page[1:]):
+            entries = await committed.get()
+            for entry, next_entry in zip_longest(entries, entries[1:]):
                 execution = await loop.run_in_executor(
-                    self.thread, when_files_open, self._apply, entry, following
+                    self.thread, when_files_open, self._apply, entry, next_entry
                 )
                 self.preparation.forget(execution.transactions)
                 await executed(execution)
 
-    def _apply(self, entry: Entry, following: Entry | None = None) -> Execution:
+    def _apply(self, entry: Entry, next_entry: Entry | None = None) -> Execution:
         """Executes and stores a block, while other threads check the signatures of the next."""
         block, limits = self.blocks.pop(entry), limits_of(self.chain.parent_state)
         prepared = self.preparation.collect(block.within(limits))
-        if following is not None:
-            self.preparation.start(self.blocks.get(following).within(limits))
+        if next_entry is not None:
+            self.preparation.start(self.blocks.get(next_entry).within(limits))
         began_s = time.thread_time()
         execution = step(
             self.parent,
@@ -75,11 +79,15 @@ class Applier:
         self.before_store(execution)
         self.chain.apply(execution, self.certified_height())
         self.parent = execution.as_parent()
-        executed = prepared[: len(execution.transactions) - len(execution.left_over)]
-        work = sum(each.transaction.work for each in executed if each.transaction is not None)
-        work += sum(each.rules for each in execution.work)
-        self.pace.executed(work, time.thread_time() - began_s)
+        self.pace.executed(_work_done(execution, prepared), time.thread_time() - began_s)
         return execution
+
+
+def _work_done(execution: Execution, prepared: Sequence[Prepared]) -> int:
+    """Returns the work of the transactions that a block had room for, and of their rules."""
+    executed = prepared[: len(execution.transactions) - len(execution.left_over)]
+    own = sum(item.transaction.work for item in executed if item.transaction is not None)
+    return own + sum(work.rules for work in execution.work)
 
 
 def _log_faults(execution: Execution) -> None:

@@ -1,13 +1,12 @@
-"""Parsing and signature checks: in threads, ahead of execution, once per transaction and node.
+"""Parses transactions and checks their signatures, in threads, once per transaction and node.
 
 libsodium releases the interpreter lock while it verifies, so the checks overlap with other work. A
-transaction is prepared when it arrives from a client or in a leader's entry, whichever is first,
-and collected when its block is executed. The cache is bounded; evicted transactions are prepared
-again.
+transaction is prepared when it first arrives, from a client or in a leader's entry, and collected
+when its block is executed. The cache is bounded; an evicted transaction is prepared again.
 
-Submitters take turns at the threads, as they do in the pool. The transactions of a block wait for
-at most one turn of each submitter, however much these submit. Transactions that nobody waits for
-any more are not prepared: otherwise callers could leave more behind than fits in memory.
+Submitters take turns at the threads, as they do in the pool. So the transactions of a block wait
+for at most one turn of each submitter, however much that submitter sends. A transaction that nobody
+waits for any more is not prepared; otherwise callers could leave more behind than fits in memory.
 """
 
 import asyncio
@@ -36,12 +35,12 @@ READ_FACTOR = 20
 
 BLOCKS: Final = Account((), ())
 """The account for the transactions of blocks. It is charged nothing, so its turn never ends."""
-_TURN: Final = 64 << 10
+_TURN_BYTES: Final = 64 << 10
 """The bytes that are prepared for one party per turn."""
 _CHECK_BYTES: Final = 1 << 10
 """Verifying a signature takes about as long as parsing this many bytes."""
 
-Begun = tuple[Future[list[Prepared]], int]
+Handle = tuple[Future[list[Prepared]], int]
 """The future that will hold a prepared transaction, and its position in the result."""
 
 
@@ -57,8 +56,8 @@ class _Chunk:
     """The number of callers that wait for it, not counting blocks."""
 
 
-def is_little(raws: Sequence[bytes]) -> bool:
-    """Returns whether transactions are so few and small that no thread should be asked."""
+def fits_inline(raws: Sequence[bytes]) -> bool:
+    """Returns whether transactions are so few and small that a thread would cost more."""
     return len(raws) <= MAX_INLINE and sum(map(len, raws)) <= MAX_INLINE_BYTES
 
 
@@ -66,7 +65,7 @@ def _chunks(raws: Iterable[bytes]) -> Iterator[list[bytes]]:
     """Splits transactions so that nobody waits long for a thread: a large one may take 0.1 s."""
     chunk, size = list[bytes](), 0
     for raw in raws:
-        if chunk and (len(chunk) == CHUNK or size + len(raw) > _TURN):
+        if chunk and (len(chunk) == CHUNK or size + len(raw) > _TURN_BYTES):
             yield chunk
             chunk, size = [], 0
         chunk.append(raw)
@@ -75,15 +74,15 @@ def _chunks(raws: Iterable[bytes]) -> Iterator[list[bytes]]:
         yield chunk
 
 
-def _futures(begun: Iterable[Begun]) -> Iterable[Future[list[Prepared]]]:
+def _futures(handles: Iterable[Handle]) -> Iterable[Future[list[Prepared]]]:
     """Returns the futures of transactions, each once and in order."""
-    return dict(begun)
+    return dict(handles)
 
 
-def _results(begun: Sequence[Begun]) -> list[Prepared]:
+def _results(handles: Sequence[Handle]) -> list[Prepared]:
     """Returns the prepared transactions, blocking as needed."""
-    chunks = {future: future.result() for future in _futures(begun)}
-    return [chunks[future][position] for future, position in begun]
+    chunks = {future: future.result() for future in _futures(handles)}
+    return [chunks[future][position] for future, position in handles]
 
 
 @dataclass(slots=True)
@@ -94,43 +93,43 @@ class Preparation:
     limits: Callable[[], Limits]
     chain_id: bytes
     _lock: threading.Lock = field(default_factory=threading.Lock)
-    _kept: "OrderedDict[bytes, Begun]" = field(default_factory=OrderedDict)
-    """The transactions that are prepared or being prepared."""
+    _kept: OrderedDict[bytes, Handle] = field(default_factory=OrderedDict)
+    """The cache: the transactions that are prepared or being prepared, the oldest first."""
     _kept_bytes: int = 0
     """An upper bound of their memory once they are parsed."""
-    _begun: dict[bytes, Begun] = field(default_factory=dict)
+    _queued: dict[bytes, Handle] = field(default_factory=dict)
     """The transactions that wait for a thread. They take only their raw bytes, which open calls and
     blocks hold anyway. They are never evicted, or they would be prepared twice.
     """
-    _turns: FairQueue[_Chunk] = field(default_factory=lambda: FairQueue(_TURN))
-    _waiting: dict[Future[list[Prepared]], _Chunk] = field(default_factory=dict)
+    _turns: FairQueue[_Chunk] = field(default_factory=lambda: FairQueue(_TURN_BYTES))
+    _waiting_chunks: dict[Future[list[Prepared]], _Chunk] = field(default_factory=dict)
     """The chunks that wait for a thread, by their future."""
-    _submitted: int = 0
+    _unstarted_tasks: int = 0
     """Tasks submitted to the executor and not yet started: at least one per waiting chunk."""
 
-    def start(self, raws: Iterable[bytes], account: Account = BLOCKS) -> list[Begun]:
+    def start(self, raws: Iterable[bytes], account: Account = BLOCKS) -> list[Handle]:
         """Starts preparing the transactions that are new, and returns a handle for each of `raws`.
 
         `account` identifies the submitter.
         """
         wanted = list(raws)
         with self._lock:
-            kept, queued = self._kept, self._begun
-            fresh = [raw for raw in dict.fromkeys(wanted) if raw not in kept and raw not in queued]
-            if is_little(fresh):
-                self._prepare_here(fresh)
+            kept, queued = self._kept, self._queued
+            new = [raw for raw in dict.fromkeys(wanted) if raw not in kept and raw not in queued]
+            if fits_inline(new):
+                self._prepare_inline(new)
             else:
                 limits = self.limits()
-                for chunk in _chunks(fresh):
+                for chunk in _chunks(new):
                     self._start_chunk(_Chunk(chunk, limits, account))
-            begun = [kept.get(raw) or queued[raw] for raw in wanted]
-            if account == BLOCKS and self._waiting:
-                self._prioritize(_futures(begun))
+            handles = [kept.get(raw) or queued[raw] for raw in wanted]
+            if account == BLOCKS and self._waiting_chunks:
+                self._prioritize(_futures(handles))
             self._evict()
-        return begun
+        return handles
 
     @contextmanager
-    def awaited(self, begun: Iterable[Begun]) -> Iterator[None]:
+    def awaited(self, handles: Iterable[Handle]) -> Iterator[None]:
         """Keeps these transactions queued while the caller waits for them. For the event loop.
 
         A chunk that has not started when its last caller leaves is abandoned, unless a block needs
@@ -138,29 +137,33 @@ class Preparation:
         size.
         """
         with self._lock:
-            futures = _futures(begun)
-            chunks = [ref(self._waiting[future]) for future in futures if future in self._waiting]
-            self._count(chunks, 1)
-        del begun, futures
+            futures = _futures(handles)
+            chunks = [
+                ref(self._waiting_chunks[future])
+                for future in futures
+                if future in self._waiting_chunks
+            ]
+            self._count_callers(chunks, 1)
+        del handles, futures
         try:
             yield
         finally:
             with self._lock:
-                self._count(chunks, -1)
+                self._count_callers(chunks, -1)
 
     async def prepared(self, raws: Sequence[bytes], account: Account) -> list[Prepared]:
         """Returns the prepared transactions of a submitter. For the event loop."""
         # Keep the handles until all are done: large transactions evict each other from the cache,
         # and the event loop must not block on a thread.
-        begun = self.start(raws, account)
-        futures = [each for each in _futures(begun) if not each.done()]
+        handles = self.start(raws, account)
+        futures = [future for future in _futures(handles) if not future.done()]
         if futures:
-            with self.awaited(begun):
+            with self.awaited(handles):
                 for future in reversed(futures):  # the last first, to be woken only once
                     if not future.done():
                         # Other callers and execution may wait for it too, so do not cancel it.
                         await asyncio.shield(asyncio.wrap_future(future))
-        return _results(begun)
+        return _results(handles)
 
     def collect(self, raws: Iterable[bytes]) -> list[Prepared]:
         """Returns the prepared transactions, blocking as needed. Not for the event loop."""
@@ -170,46 +173,51 @@ class Preparation:
         """Drops transactions whose block has been executed, or which nobody will propose."""
         with self._lock:
             for raw in raws:
-                self._begun.pop(raw, None)
+                self._queued.pop(raw, None)
                 if self._kept.pop(raw, None):
                     self._kept_bytes -= READ_FACTOR * len(raw)
 
-    def _prepare_here(self, fresh: list[bytes]) -> None:
-        for raw in fresh:
+    def _prepare_inline(self, new: list[bytes]) -> None:
+        for raw in new:
             done: Future[list[Prepared]] = Future()
             done.set_result(prepare_all((raw,), self.limits(), self.chain_id))
             self._keep({raw: (done, 0)})
 
     def _start_chunk(self, chunk: _Chunk) -> None:
-        self._waiting[chunk.prepared] = chunk
+        self._waiting_chunks[chunk.prepared] = chunk
         self._turns.add(chunk.account, chunk)
         for position, raw in enumerate(chunk.raws):
-            self._begun[raw] = (chunk.prepared, position)
-        if self._submitted < len(self._waiting):
-            self._submitted += 1
+            self._queued[raw] = (chunk.prepared, position)
+        if self._unstarted_tasks < len(self._waiting_chunks):
+            self._unstarted_tasks += 1
             self.executor.submit(self._prepare_next)
 
-    def _count(self, chunks: "Iterable[ref[_Chunk]]", callers: int) -> None:
-        for chunk in filter(None, (each() for each in chunks)):
-            chunk.callers += callers
-            if not chunk.callers and chunk.account != BLOCKS and chunk.prepared in self._waiting:
+    def _count_callers(self, chunks: Iterable[ref[_Chunk]], change: int) -> None:
+        """Changes the number of callers of chunks, and abandons those that nobody needs now."""
+        for reference in chunks:
+            chunk = reference()
+            if chunk is None:
+                continue
+            chunk.callers += change
+            is_needed = chunk.callers != 0 or chunk.account == BLOCKS
+            if not is_needed and chunk.prepared in self._waiting_chunks:
                 self._abandon(chunk)
 
     def _abandon(self, chunk: _Chunk) -> None:
-        del self._waiting[chunk.prepared]
+        del self._waiting_chunks[chunk.prepared]
         self._turns.remove(chunk.account, chunk)
-        self._end_waiting(chunk)
+        self._dequeue(chunk)
 
-    def _end_waiting(self, chunk: _Chunk) -> dict[bytes, Begun]:
+    def _dequeue(self, chunk: _Chunk) -> dict[bytes, Handle]:
         """Dequeues and returns the transactions of a chunk that have not been dropped meanwhile."""
-        queued, future = self._begun, chunk.prepared
+        queued, future = self._queued, chunk.prepared
         own = [raw for raw in chunk.raws if raw in queued and queued[raw][0] is future]
         return {raw: queued.pop(raw) for raw in own}
 
     def _prioritize(self, futures: Iterable[Future[list[Prepared]]]) -> None:
         """Gives queued chunks the priority of blocks, because a block needs their transactions."""
         for future in futures:
-            chunk = self._waiting.get(future)
+            chunk = self._waiting_chunks.get(future)
             if chunk is not None and chunk.account != BLOCKS:
                 self._turns.remove(chunk.account, chunk)
                 chunk.account = BLOCKS
@@ -218,12 +226,12 @@ class Preparation:
     def _prepare_next(self) -> None:
         """Prepares the chunk whose turn it is, if any is left. Runs in a thread."""
         with self._lock:
-            self._submitted -= 1
+            self._unstarted_tasks -= 1
             if not self._turns:
                 return
             chunk = self._turns.next()
-            del self._waiting[chunk.prepared]
-            self._keep(self._end_waiting(chunk))
+            del self._waiting_chunks[chunk.prepared]
+            self._keep(self._dequeue(chunk))
             self._evict()
             cost = _CHECK_BYTES * len(chunk.raws) + sum(map(len, chunk.raws))
             self._turns.take(chunk.account, chunk, 0 if chunk.account == BLOCKS else cost)
@@ -233,9 +241,9 @@ class Preparation:
             chunk.prepared.set_exception(error)
             raise
 
-    def _keep(self, begun: dict[bytes, Begun]) -> None:
-        self._kept.update(begun)
-        self._kept_bytes += READ_FACTOR * sum(map(len, begun))
+    def _keep(self, handles: dict[bytes, Handle]) -> None:
+        self._kept.update(handles)
+        self._kept_bytes += READ_FACTOR * sum(map(len, handles))
 
     def _evict(self) -> None:
         while self._kept_bytes > MAX_KEPT_BYTES:

@@ -1,4 +1,7 @@
-"""The driver of the consensus core: it feeds in ticks and messages, and carries out the work.
+"""Drives the consensus core: feeds it ticks and messages, and carries out its work.
+
+Every change of the core is followed by `Replica.advance`, which sends the core's messages, queues
+its entries for the disk, and hands committed entries to the `applier`.
 
 Only the event loop touches the core. Appends are sent while the log is being written (dissertation,
 section 10.2.1); messages that depend on durability are sent after the sync. Any fault of the disk
@@ -111,11 +114,13 @@ class Replica:
     heartbeat_ticks: int = 1
     max_hand_over_ticks: int = 150
     committed: asyncio.Queue[Sequence[Entry]] = field(default_factory=asyncio.Queue)
-    """Pages for the applier; the core hands out the next after `applied`."""
+    """Batches of committed entries for the applier. The next one follows a call of `applied`."""
     blocks: DecodedBlocks = field(default_factory=DecodedBlocks)
     arrivals: Arrivals = field(default_factory=Arrivals)
     unexecuted_binds: UnexecutedPuts = field(default_factory=lambda: UnexecutedPuts(marks=()))
+    """The blocks in the log that may make a series private, for the screening."""
     unexecuted_puts: UnexecutedPuts = field(default_factory=UnexecutedPuts)
+    """The blocks in the log that may make a path private, for the screening."""
     contact: LeaderContact = field(init=False)
     first_index_led: int = 0
     """The index of the no-op of the term that this node leads; older terms end below it."""
@@ -124,24 +129,23 @@ class Replica:
     withheld: Withheld | None = None
     """The latest case of withheld blocks; cleared when later blocks are accepted."""
     _persists: list[Persist] = field(default_factory=list)
-    _persist_waits: asyncio.Event = field(default_factory=asyncio.Event)
-    _leadership: tuple[int, NodeId | None, bool] = (0, None, False)
+    _has_persists: asyncio.Event = field(default_factory=asyncio.Event)
+    _reported_leadership: tuple[int, NodeId | None, bool] = (0, None, False)
     _halted: bool = False
     _ticker: Ticker = field(init=False)
-    _round_trips_due: int = 0
-    """The ticks until the core next gets the round-trip times."""
+    _ticks_until_round_trips: int = 0
     bans: LeaderBans = field(default_factory=LeaderBans)
     _fault: asyncio.Future[None] = field(default_factory=asyncio.Future)
 
     def __post_init__(self) -> None:
         self.contact = LeaderContact(_SILENT_HEARTBEATS * self.heartbeat_ticks * self.tick_s)
-        self._ticker = Ticker(self.tick_s, self._tick, lambda: self._guarded(self._ticker.ring))
+        self._ticker = Ticker(self.tick_s, self._tick, lambda: self._change_core(self._ticker.ring))
 
     async def run(self) -> None:
         """Ticks and writes until it is cancelled, or raises an error that must stop the node."""
         with self._ticker.running(asyncio.get_running_loop()):
             async with asyncio.TaskGroup() as group:
-                group.create_task(self._write(), name="log writer")
+                group.create_task(self._write_log(), name="log writer")
                 group.create_task(self._watch_for_faults(), name="faults")
                 self.advance()
 
@@ -166,8 +170,8 @@ class Replica:
         if self._halted or self.bans.refuses(message):
             return
         if isinstance(message, Append):
-            message = self._withhold_future(message)
-        self._guarded(lambda: self.core.step(message))
+            message = self._without_future_blocks(message)
+        self._change_core(lambda: self.core.step(message))
         if message.sender == self.core.leader:
             is_ahead = False
             if isinstance(message, Append):
@@ -192,8 +196,9 @@ class Replica:
         """Returns the time for a new block; None while too few voters would accept one."""
         voters = self.core.configuration.voters
         others = [node for node in voters if node != self.core.leader]
-        needed = len(others) - (len(voters) - 1) // 2
-        return self.clock.block_time_us(others, needed, self.limits().max_clock_lead_us)
+        may_refuse = (len(voters) - 1) // 2
+        must_accept = len(others) - may_refuse
+        return self.clock.block_time_us(others, must_accept, self.limits().max_clock_lead_us)
 
     def propose(self, payload: bytes) -> None:
         """Appends a block as leader; raises what Raft.propose raises."""
@@ -202,9 +207,9 @@ class Replica:
     def successor_in_time(self) -> NodeId | None:
         """Returns a node to hand over to if too few voters would accept this node's block times.
 
-        It is a node whose clock is behind, because all nodes accept its blocks. Returns None also
-        while some clock is still unknown. The successor's clock may be the wrong one, by any
-        amount: docs/design/consensus.md explains why it is followed.
+        The successor is a node whose clock is behind, because all nodes accept its blocks. Its
+        clock may be the wrong one, by any amount; docs/design/consensus.md explains why it leads
+        all the same. Returns None while the clock of a connected voter is still unknown.
         """
         if not self.leads or self.block_time_us() is not None:
             return None
@@ -263,11 +268,11 @@ class Replica:
 
     def applied(self, index: Index) -> None:
         """Notifies the core that everything up to this height is executed."""
-        self._guarded(lambda: self.core.applied(index))
+        self._change_core(lambda: self.core.applied(index))
 
     def snapshot_failed(self, offer: SnapshotToInstall) -> None:
         """Notifies the core that an offered snapshot could not be installed."""
-        self._guarded(lambda: self.core.snapshot_failed(offer.snapshot))
+        self._change_core(lambda: self.core.snapshot_failed(offer.snapshot))
 
     def halt_for(self, offer: SnapshotToInstall) -> bool:
         """Halts the core if this snapshot is still wanted, and returns whether it is.
@@ -282,11 +287,11 @@ class Replica:
 
     def lost(self, peer: NodeId) -> None:
         """Notifies the core that messages to a peer were lost."""
-        self._guarded(lambda: self.core.unreachable(peer))
+        self._change_core(lambda: self.core.unreachable(peer))
 
     def disconnected(self, peer: NodeId) -> None:
         """Notifies the core that the last stream on which a peer sends to us is gone."""
-        self._guarded(lambda: self.core.disconnected(peer))
+        self._change_core(lambda: self.core.disconnected(peer))
 
     def ban(self, leader: NodeId) -> None:
         """Bans the leader: this node neither follows nor elects it for a while.
@@ -315,7 +320,7 @@ class Replica:
                     self.unexecuted_puts.logged(ready.persist.entries, self.blocks.get)
                     self.unexecuted_binds.logged(ready.persist.entries, self.blocks.get)
                 self._persists.append(ready.persist)
-                self._persist_waits.set()
+                self._has_persists.set()
             if ready.committed:
                 self.committed.put_nowait(ready.committed)
             if ready.snapshot is not None:
@@ -325,9 +330,9 @@ class Replica:
             for context in ready.aborted_reads:
                 self.callbacks.read_answered(context, None)
         self._ticker.wake_after(core.ticks_until_due)
-        self._notice_leadership()
+        self._report_leadership_change()
 
-    def _guarded(self, change: Callable[[], None]) -> None:
+    def _change_core(self, change: Callable[[], None]) -> None:
         """Changes the core and advances. A fault of the core stops the node, whoever called."""
         try:
             self._ticker.catch_up()
@@ -343,21 +348,21 @@ class Replica:
     def _tick(self) -> None:
         if self._halted:
             return
-        self._round_trips_due -= 1
-        if self._round_trips_due <= 0:
-            self._round_trips_due = int(_ROUND_TRIPS_EVERY_S / self.tick_s)
-            seconds = self.transport.round_trips()
+        self._ticks_until_round_trips -= 1
+        if self._ticks_until_round_trips <= 0:
+            self._ticks_until_round_trips = int(_ROUND_TRIPS_EVERY_S / self.tick_s)
+            round_trips_s = self.transport.round_trips()
             self.core.set_round_trips(
-                {node: math.ceil(each / self.tick_s) for node, each in seconds.items()}
+                {node: math.ceil(seconds / self.tick_s) for node, seconds in round_trips_s.items()}
             )
         self.bans.tick(self.core.leader)
         self.core.tick()
 
-    async def _write(self) -> None:
+    async def _write_log(self) -> None:
         loop = asyncio.get_running_loop()
         while True:
-            await self._persist_waits.wait()
-            self._persist_waits.clear()
+            await self._has_persists.wait()
+            self._has_persists.clear()
             persists, self._persists = self._persists, []
             await loop.run_in_executor(self.disk, self._write_all, persists)
             for persist in persists:
@@ -370,7 +375,7 @@ class Replica:
         for persist in persists:
             when_files_open(self.log.write, persist)
 
-    def _withhold_future(self, message: Append) -> Append:
+    def _without_future_blocks(self, message: Append) -> Append:
         """Cuts off the entries whose block time is too far ahead of this node's clock.
 
         The core acknowledges only the entries that remain. The leader sends the rest again, and by
@@ -380,12 +385,12 @@ class Replica:
         undecided = self.undecided(message)
         latest_us = self.clock.now_us() + self.limits().max_clock_lead_us
         times_us = [self.blocks.get(entry).body.time_us for entry in undecided]
-        early = [number for number, time_us in enumerate(times_us) if time_us > latest_us]
-        if early:
+        future = [position for position, time_us in enumerate(times_us) if time_us > latest_us]
+        if future:
             agreed_size = self.callbacks.agreed_size()
-            early = [number for number in early if undecided[number].index >= agreed_size]
-        if early:
-            first = early[0]
+            future = [position for position in future if undecided[position].index >= agreed_size]
+        if future:
+            first = future[0]
             ahead_us = times_us[first] - self.clock.now_us()
             self.withheld = Withheld((message.term, message.sender), ahead_us)
             return replace(message, entries=message.entries[: first - len(undecided)])
@@ -393,12 +398,12 @@ class Replica:
             self.withheld = None
         return message
 
-    def _notice_leadership(self) -> None:
+    def _report_leadership_change(self) -> None:
         core = self.core
         leadership = (core.term, core.leader, self.leads)
-        if leadership == self._leadership:
+        if leadership == self._reported_leadership:
             return
         if self.leads:
             self.first_index_led = core.last_index
-        self._leadership = leadership
+        self._reported_leadership = leadership
         self.callbacks.leadership_changed()

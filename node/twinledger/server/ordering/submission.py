@@ -1,19 +1,24 @@
-"""Admission of transactions: the checks that a submission passes before it enters the pool.
+"""Admits transactions to the pool, and tells their submitters what became of them.
 
-These checks keep useless transactions out of blocks, and those that would publish a private value
-(`screening`) or whose member has used its allowance. Execution repeats each one that matters for
-the state.
-Submitting again is always safe: a transaction that is already on the ledger is answered with its
-receipt, and for a pending one the caller joins those who wait for it.
+A client's transactions pass these steps in `Submission.submit`:
+
+1. `preparation` parses them and verifies their signatures.
+2. A transaction that is already in a block is answered with its location, and one that is already
+   pending is waited for. So submitting again is always safe.
+3. `screening` refuses those that would publish a private value.
+4. `_NextBlock.check` refuses those that the next block would not count, and those whose member has
+   used up its allowance.
+5. The others enter the `pool`, and the `proposer` is woken.
+
+After each block, `Submission.executed` passes the receipts to the callers who wait for them. The
+checks here only keep transactions out of blocks: execution repeats each one that affects the state.
 """
 
 import asyncio
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Hashable, Iterable, Sequence
-from contextlib import AbstractContextManager, asynccontextmanager, nullcontext
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
-from itertools import groupby
-from operator import attrgetter
 from typing import Final, cast
 
 from cachetools import FIFOCache
@@ -29,7 +34,7 @@ from twinledger.core.ledger.block import executed_transactions
 from twinledger.core.ledger.errors import Code, LedgerError, invariant
 from twinledger.core.ledger.limits import Limits
 from twinledger.core.ledger.names import IdentityName
-from twinledger.core.ledger.receipt import Receipt, Refusal, refusals_by_index
+from twinledger.core.ledger.receipt import Refusal, refusals_by_index
 from twinledger.core.ledger.roles import Role
 from twinledger.core.ledger.state import StateView
 from twinledger.core.ledger.transaction import TransactionId, author_names, id_of
@@ -40,7 +45,16 @@ from twinledger.server.ordering.fair_queue import Account, Line, in_pieces
 from twinledger.server.ordering.pool import Pending, Pool
 from twinledger.server.ordering.preparation import MAX_INLINE, Preparation
 from twinledger.server.ordering.proposer import Proposer
-from twinledger.server.ordering.screening import Refusals, Screening
+from twinledger.server.ordering.screening.screen import Refusals, Screening
+from twinledger.server.ordering.statuses import (
+    Expired,
+    Locating,
+    Locations,
+    Outcome,
+    Settled,
+    SubmissionStatus,
+    Waiting,
+)
 from twinledger.server.storage.chain.store import ChainStore
 
 ADMITTED_AT_ONCE: Final = 32
@@ -50,96 +64,7 @@ _REFUSED: Final = Account("refused", "")
 _EXPIRED_KEPT: Final = 100_000
 """How many expired transactions are remembered, so that their status can be reported."""
 
-Locations = dict[TransactionId, Location]
 
-
-class Locating:
-    """The lookups that are in use. Used by the event loop only.
-
-    Each read of the disk hands the interpreter to another thread. On a busy node the loop would
-    wait a millisecond or two for every transaction, and a leader whose turns are that long is
-    replaced. So a thread reads what the chain's filter cannot rule out, and the blocks that are
-    executed meanwhile are added to its answer.
-    """
-
-    def __init__(self, chain: ChainStore) -> None:
-        """Has no lookup open yet."""
-        self._chain = chain
-        self._clients = Line(2)  # leaves threads for peers and for other work
-        self._open: dict[object, tuple[set[TransactionId], Locations]] = {}
-
-    @asynccontextmanager
-    async def following(
-        self, expiries: dict[TransactionId, int], party: Hashable = None
-    ) -> AsyncIterator[Locations]:
-        """Yields the locations of those that are in blocks, and keeps them current while entered.
-
-        A client's `party` waits for its turn at the disk; a peer has none.
-        """
-        key, locations = object(), Locations()
-        self._open[key] = set(expiries), locations
-        try:
-            may_hold = self._chain.may_hold
-            if possible := [each for each, at_us in expiries.items() if may_hold(each, at_us)]:
-                async with nullcontext() if party is None else self._clients.turn(party):
-                    locations.update(await asyncio.to_thread(self._chain.locations, possible))
-            yield locations
-        finally:
-            del self._open[key]
-
-    def executed(self, height: int, consumed: Iterable[tuple[TransactionId, int]]) -> None:
-        """Adds a stored block's transactions to the tables, before any of them is settled."""
-        if self._open:
-            indexes = dict(consumed)
-            in_block = set(indexes)
-            for wanted, locations in self._open.values():
-                for each in wanted & in_block:
-                    locations[each] = Location(height, indexes[each])
-
-
-@dataclass(slots=True)
-class Settled:
-    """A transaction whose id was consumed in an executed block.
-
-    Attributes:
-        height: The block's height.
-        index: The transaction's position in the block.
-        block_time_us: The block's time.
-        receipt: The transaction's receipt.
-        refusal: This node's explanation of why it had no effect; None if it was committed.
-        rule_refusals: Its explanations of a committed one's RULE_FAILED and APPROVAL_DEFERRED.
-    """
-
-    height: int
-    index: int
-    block_time_us: int
-    receipt: Receipt
-    refusal: Refusal | None
-    rule_refusals: Sequence[Refusal] = ()
-
-    @classmethod
-    def of(
-        cls, height: int, index: int, time_us: int, raw: bytes, refusals: Sequence[Refusal]
-    ) -> "Settled":
-        """Returns the outcome of a stored receipt and its transaction's refusals."""
-        receipt = Receipt.decode(raw)
-        if receipt.committed:
-            return cls(height, index, time_us, receipt, None, tuple(refusals))
-        return cls(height, index, time_us, receipt, refusals[0] if refusals else None)
-
-
-@dataclass(frozen=True, slots=True)
-class Expired:
-    """Block time has passed the expiry: the transaction will never have an effect."""
-
-
-@dataclass(frozen=True, slots=True)
-class Waiting:
-    """Accepted, not in an executed block yet."""
-
-
-Outcome = Settled | Expired | LedgerError
-SubmissionStatus = Settled | Expired | Waiting
 _WAITING: Final = Waiting()
 _Submitted = tuple[TransactionId, SubmissionStatus | Location | LedgerError]
 
@@ -153,17 +78,17 @@ class _NextBlock:
         time_us: The block's time.
         limits: The limits in force.
         state: The newest state.
-        exposing: The refusals of the screening.
+        screened_out: The refusals of the screening.
         follower: The node that forwarded the transactions, if any.
         meter: The voted allowances, if there are any.
-        default: The allowance of the other members; None unless a client submits them.
+        default: The allowance of members without a voted one; None for forwarded transactions.
     """
 
     height: int
     time_us: int
     limits: Limits
     state: StateView
-    exposing: Refusals
+    screened_out: Refusals
     follower: NodeId | None
     meter: Meter | None
     default: DefaultAllowance | None = None
@@ -179,8 +104,8 @@ class _NextBlock:
         check_protocol(transaction, self.state, self.height)
         check_time(transaction, self.time_us, self.limits)
         author = check_signers(transaction, self.state, self.time_us, self._records)[0]
-        if transaction.id in self.exposing:
-            raise self.exposing[transaction.id]
+        if transaction.id in self.screened_out:
+            raise self.screened_out[transaction.id]
         if self.meter is not None and self.meter.covers(author.member):
             self.meter.check(self.state, transaction, author)
         elif self.default is not None:
@@ -197,12 +122,13 @@ class Submission:
     chain: ChainStore
     pool: Pool
     preparation: Preparation
-    notifier: "CommitNotifier[Outcome]"
+    notifier: CommitNotifier[Outcome]
     proposer: Proposer
     screening: Screening
     limits: Callable[[], Limits]
     block_time_us: int
-    refusing: Callable[[], LedgerError | None]
+    """The time of the newest executed block."""
+    current_refusal: Callable[[], LedgerError | None]
     """Returns why nothing is accepted now (stopping, or low disk space), or None."""
     allowance: DefaultAllowance
     _complete_from_us: int = field(init=False)
@@ -236,22 +162,23 @@ class Submission:
 
         To learn the outcome of one that is Waiting, the caller must subscribe to the notifier
         before it yields to the event loop. Bytes that do not parse get an empty id. `reserved`
-        holds the parts of the pool that the caller has reserved for them, if any; they are
-        released.
+        has the share of the pool that the caller has reserved for each transaction, if any. All
+        shares are released.
         """
-        is_busy = len(self.pool) > 0
-        held = deque(reserved or [0] * len(raws))
+        had_pending = len(self.pool) > 0
+        reservations = deque(reserved or [0] * len(raws))
         try:
             prepared = await self.preparation.prepared(raws, caller)
             async with self._locating.following(_expiries(prepared), caller.party) as locations:
-                statuses = await self._submit_all(prepared, locations, caller, held)
+                statuses = await self._submit_all(prepared, locations, caller, reservations)
         finally:
-            self.pool.release(caller, sum(held))
+            self.pool.release(caller, sum(reservations))
         # A parsed transaction may take fifty times its size, so keep only the pending ones.
         self.preparation.forget(
             [raw for raw, (_, status) in zip(raws, statuses, strict=True) if status is not _WAITING]
         )
-        if is_busy and len(statuses) == 1 and statuses[0][1] is _WAITING:
+        is_single_arrival = len(statuses) == 1 and statuses[0][1] is _WAITING
+        if had_pending and is_single_arrival:
             self.proposer.burst.arrived()
         self.proposer.wake()
         return statuses
@@ -261,25 +188,28 @@ class Submission:
         prepared: Sequence[Prepared],
         locations: Locations,
         caller: Account,
-        held: deque[int],
+        reservations: deque[int],
     ) -> list[_Submitted]:
-        """Admits transactions, some in each turn of the loop, and releases their `held` parts."""
+        """Admits transactions, a few in each turn of the loop, and releases their reservations."""
         statuses, screened_at = list[_Submitted](), self.screening.progress
-        exposing = await self.screening.refusals(_new(prepared, locations), caller.party)
+        screened_out = await self.screening.refusals(
+            _not_in_blocks(prepared, locations), caller.party
+        )
         for begin in range(0, len(prepared), ADMITTED_AT_ONCE):
             if len(prepared) > MAX_INLINE:
                 async with self._admitting.turn(caller.party):
                     await asyncio.sleep(0)
             piece = prepared[begin : begin + ADMITTED_AT_ONCE]
-            parts = [held.popleft() for _ in piece]
-            self.pool.release(caller, sum(parts))
-            statuses += self._submit_piece(piece, locations, exposing, caller, parts)
+            shares = [reservations.popleft() for _ in piece]
+            self.pool.release(caller, sum(shares))
+            statuses += self._submit_piece(piece, locations, screened_out, caller, shares)
             self.screening.admitted(screened_at)
-        # The first may have left the pool meanwhile, before their caller could subscribe.
-        for position, (each, status) in enumerate(statuses):
-            if status is _WAITING and each not in self.pool:
-                unknown = LedgerError(Code.OUTCOME_UNKNOWN, "this node has given up on it")
-                statuses[position] = each, locations.get(each) or self._unordered(each) or unknown
+        # The first ones may have left the pool meanwhile, before their caller could subscribe.
+        for position, (transaction_id, status) in enumerate(statuses):
+            if status is _WAITING and transaction_id not in self.pool:
+                known = locations.get(transaction_id) or self._status_outside_blocks(transaction_id)
+                given_up = LedgerError(Code.OUTCOME_UNKNOWN, "this node has given up on it")
+                statuses[position] = transaction_id, known or given_up
         return statuses
 
     async def take_forwarded(
@@ -287,30 +217,34 @@ class Submission:
     ) -> list[tuple[int, LedgerError]]:
         """Admits transactions that a follower forwards, and returns the refusals by position.
 
-        But for the default allowance, the checks are the same as for clients, because leaders are
-        judged by every transaction in the pool. The follower gives up on a refused transaction if
-        its own checks fail too. So a new leader refuses nothing until it has executed all blocks of
-        earlier leaders, which may hold it.
+        Except for the default allowance, the checks are the same as for clients, because a leader
+        is blamed for every transaction that stays in the pool. The follower gives up on a refused
+        transaction if its own checks fail too. So a new leader refuses nothing until it has
+        executed all blocks of earlier leaders, since one of them may hold the transaction.
 
         A follower forwards its copy again when a block held another copy that did not count. It may
         have executed that block before this node, so a different pending copy means nothing until
         this node has caught up.
         """
         replica = self.proposer.replica
-        committed, led = replica.core.commit, replica.first_index_led if replica.leads else 0
+        committed = replica.core.commit
+        term_start = replica.first_index_led if replica.leads else 0
         prepared = await self.preparation.prepared(raws, Account(follower, follower))
-        is_copy = any(map(self._waits_as_another_copy, prepared))
-        await self.notifier.reached(max(committed, led) if is_copy else led)
+        has_other_copy = any(map(self._is_pending_with_other_bytes, prepared))
+        await self.notifier.reached(max(committed, term_start) if has_other_copy else term_start)
         refusals, screened_at = list[tuple[int, LedgerError]](), self.screening.progress
         async with self._locating.following(_expiries(prepared)) as locations:
-            exposing = await self.screening.refusals(_new(prepared, locations), follower)
+            screened_out = await self.screening.refusals(
+                _not_in_blocks(prepared, locations), follower
+            )
             async for piece in in_pieces(enumerate(prepared), ADMITTED_AT_ONCE):
-                block = self._next_block(exposing, follower)
+                block = self._next_block(screened_out, follower)
                 for position, item in piece:
                     try:
-                        each = _parsed(item)
-                        if (locations.get(each.id) or self._unordered(each.id)) is None:
-                            self.screening.add_to_pool(each, block.check(each))
+                        transaction = _parsed(item)
+                        location = locations.get(transaction.id)
+                        if (location or self._status_outside_blocks(transaction.id)) is None:
+                            self.screening.add_to_pool(transaction, block.check(transaction))
                     except LedgerError as error:
                         refusals.append((position, error.with_traceback(None)))
                 self.screening.admitted(screened_at)
@@ -318,21 +252,21 @@ class Submission:
         self.proposer.wake()
         return refusals
 
-    def _waits_as_another_copy(self, prepared: Prepared) -> bool:
+    def _is_pending_with_other_bytes(self, prepared: Prepared) -> bool:
         pending = prepared.transaction and self.pool.get(prepared.transaction.id)
         return pending is not None and pending.raw != prepared.raw
 
     def status(self, transaction_id: TransactionId) -> SubmissionStatus | Location | None:
         """Returns a transaction's status; None if this node does not know it. For any thread.
 
-        For a transaction in a block it returns the location. `settled` reads the outcome, off the
-        event loop.
+        For a transaction in a block it returns the location. `statuses.settled` then reads the
+        outcome, off the event loop.
         """
         # In this order: a transaction leaves the pool after its block was stored.
-        unordered = self._unordered(transaction_id)
+        unordered = self._status_outside_blocks(transaction_id)
         return self.chain.location(transaction_id) or unordered
 
-    def _unordered(self, transaction_id: TransactionId) -> Waiting | Expired | None:
+    def _status_outside_blocks(self, transaction_id: TransactionId) -> Waiting | Expired | None:
         """Returns the status of a transaction that is in no block."""
         if transaction_id in self.pool:
             return _WAITING
@@ -363,9 +297,11 @@ class Submission:
         uncounted = refusals.keys() - dict(execution.consumed).values() if refusals else ()
         async for indexes in in_pieces(sorted(uncounted)):
             for index in indexes:
-                self._refuse_copy(execution.transactions[index], refusals[index][0], header.height)
+                self._handle_uncounted(
+                    execution.transactions[index], refusals[index][0], header.height
+                )
         self.pool.left_over(execution.left_over)
-        self.pool.executed((_account(each.author), each.own, each.rules) for each in execution.work)
+        self.pool.executed((_account(work.author), work.own, work.rules) for work in execution.work)
 
     def _settle_consumed(
         self,
@@ -376,13 +312,13 @@ class Submission:
         """Settles the transactions at these positions of a block, which used up their ids."""
         height, time_us = execution.header.height, execution.header.time_us
         for pending in self.pool.remove(*indexes):
-            if self.notifier.is_awaited(pending.id):  # or a client of another node waits for it
+            if self.notifier.is_awaited(pending.id):  # else another node's client submitted it
                 index = indexes[pending.id]
                 receipt, reasons = execution.receipts[index], refusals.get(index, ())
                 outcome = Settled.of(height, index, time_us, receipt, reasons)
                 self.notifier.settle(pending.id, outcome)
 
-    def _refuse_copy(self, raw: bytes, refusal: Refusal, height: int) -> None:
+    def _handle_uncounted(self, raw: bytes, refusal: Refusal, height: int) -> None:
         """Handles a transaction that did not count in a block: gives up if ours has the same bytes.
 
         A corrupted copy of a pending transaction must not settle the good one. But the leader may
@@ -411,28 +347,30 @@ class Submission:
                 except LedgerError as error:
                     self.preparation.forget([pending.raw])
                     if pending.id in self.pool:
-                        why = f"the leader refused it: {error.summary}".rstrip(".")
-                        self._give_up(pending, why)
+                        reason = f"the leader refused it: {error.summary}".rstrip(".")
+                        self._give_up(pending, reason)
 
     def _submit_piece(
         self,
         piece: Sequence[Prepared],
         locations: Locations,
-        exposing: Refusals,
+        screened_out: Refusals,
         caller: Account,
-        parts: Sequence[int],
+        shares: Sequence[int],
     ) -> list[_Submitted]:
-        """Admits transactions for which a caller has just released these parts of the pool."""
-        statuses, block, refusal = list[_Submitted](), self._next_block(exposing), self.refusing()
+        """Admits transactions for which a caller has just released these shares of the pool."""
+        block, refusal = self._next_block(screened_out), self.current_refusal()
         block.default = self.allowance
-        for prepared, part in zip(piece, parts, strict=True):
-            each = prepared.transaction
-            if each is None or prepared.error is not None:
+        statuses = list[_Submitted]()
+        for prepared, share in zip(piece, shares, strict=True):
+            transaction = prepared.transaction
+            if transaction is None or prepared.error is not None:
                 error = cast("LedgerError", prepared.error).with_traceback(None)
-                statuses.append((each.id if each else TransactionId(b""), error))
-            else:
-                known = locations.get(each.id) or self._unordered(each.id)
-                statuses.append((each.id, known or self._admit(each, block, refusal, caller, part)))
+                statuses.append((transaction.id if transaction else TransactionId(b""), error))
+                continue
+            known = locations.get(transaction.id) or self._status_outside_blocks(transaction.id)
+            status = known or self._admit(transaction, block, refusal, caller, share)
+            statuses.append((transaction.id, status))
         return statuses
 
     def _admit(
@@ -441,13 +379,13 @@ class Submission:
         block: _NextBlock,
         refusal: LedgerError | None,
         caller: Account,
-        part: int,
+        share: int,
     ) -> Waiting | Expired | Location | LedgerError:
         """Admits a transaction that is in no block, unless it has expired by block time.
 
-        A client that sent it to another node earlier can be sure of its expiry only by block time.
-        If only the clock says so this node refuses it, but it may still be in a block that is yet
-        to come. `refusal` says why nothing is accepted now, if so.
+        Only block time makes an expiry certain, because the client may have sent the transaction
+        to another node too. If it has expired by this node's clock alone, it is refused, but a
+        later block may still hold it. `refusal` is set while this node accepts nothing.
         """
         expires_at_us = transaction.expires_at_us
         if self._complete_from_us <= expires_at_us < self.block_time_us:
@@ -455,7 +393,7 @@ class Submission:
         if refusal is None:
             try:
                 account = block.check(transaction)
-                self.screening.add_to_pool(transaction, account, part if account == caller else 0)
+                self.screening.add_to_pool(transaction, account, share if account == caller else 0)
             except LedgerError as error:
                 refusal = error.with_traceback(None)
             else:
@@ -464,7 +402,7 @@ class Submission:
         may_hold = self.chain.may_hold(transaction.id, transaction.expires_at_us)
         return (self.chain.location(transaction.id) if may_hold else None) or refusal
 
-    def _next_block(self, exposing: Refusals, follower: NodeId | None = None) -> _NextBlock:
+    def _next_block(self, screened_out: Refusals, follower: NodeId | None = None) -> _NextBlock:
         replica = self.proposer.replica
         # A leader may date its blocks by another node's clock, minutes behind its own time.
         next_us = replica.block_time_us() if replica.leads else None
@@ -472,11 +410,11 @@ class Submission:
         height = (self.chain.applied_height or 0) + 1
         state = self.chain.newest
         meter = Meter.of(state, height, time_us)
-        return _NextBlock(height, time_us, self.limits(), state, exposing, follower, meter)
+        return _NextBlock(height, time_us, self.limits(), state, screened_out, follower, meter)
 
-    def _give_up(self, pending: Pending, why: str) -> None:
+    def _give_up(self, pending: Pending, reason: str) -> None:
         """Drops a pending transaction with an unknown outcome: other nodes may still order it."""
-        detail = f"{why}; until it expires it may still take effect"
+        detail = f"{reason}; until it expires it may still take effect"
         self._settle(pending, LedgerError(Code.OUTCOME_UNKNOWN, detail))
 
     def _settle(self, pending: Pending, outcome: Outcome) -> None:
@@ -486,24 +424,6 @@ class Submission:
         self.notifier.settle(pending.id, outcome)
 
 
-def settled(chain: ChainStore, locations: Sequence[Location]) -> list[Settled]:
-    """Returns the outcomes of the transactions at these locations, which may be in any order.
-
-    It reads all receipts of each block involved, so it is not for the event loop.
-    """
-    outcomes = dict[Location, Settled]()
-    with chain.snapshot() as state:
-        for height, group in groupby(sorted(set(locations)), attrgetter("height")):
-            receipts, refused = state.outcomes(height)
-            refusals = refusals_by_index(refused)
-            time_us = state.header(height).time_us
-            for location in group:
-                index = location.transaction_index
-                reasons = refusals.get(index, ())
-                outcomes[location] = Settled.of(height, index, time_us, receipts[index], reasons)
-    return [outcomes[location] for location in locations]
-
-
 def _account(author: IdentityRecord, follower: NodeId | None = None) -> Account:
     """Returns an author's account. A member's admins are a party of their own."""
     return Account((author.member, author.role is Role.ADMIN), author.identity, follower)
@@ -511,16 +431,16 @@ def _account(author: IdentityRecord, follower: NodeId | None = None) -> Account:
 
 def _expiries(prepared: Sequence[Prepared]) -> dict[TransactionId, int]:
     """Returns the expiries of the transactions that have passed their checks, by id."""
-    checked = [each.transaction for each in prepared if each.transaction and each.error is None]
-    return {each.id: each.expires_at_us for each in checked}
+    checked = [item.transaction for item in prepared if item.transaction and item.error is None]
+    return {transaction.id: transaction.expires_at_us for transaction in checked}
 
 
-def _new(prepared: Sequence[Prepared], locations: Locations) -> list[Prepared]:
+def _not_in_blocks(prepared: Sequence[Prepared], locations: Locations) -> list[Prepared]:
     """Returns the transactions that have passed their checks, and are in no block."""
     return [
-        each
-        for each in prepared
-        if each.error is None and each.transaction and each.transaction.id not in locations
+        item
+        for item in prepared
+        if item.error is None and item.transaction and item.transaction.id not in locations
     ]
 
 

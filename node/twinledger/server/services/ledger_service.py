@@ -29,12 +29,8 @@ from twinledger.server.certifying.heads import Heads
 from twinledger.server.ordering.commit_notifier import CommitNotifier
 from twinledger.server.ordering.fair_queue import Account
 from twinledger.server.ordering.reads import ReadHeights
-from twinledger.server.ordering.submission import (
-    Outcome,
-    Submission,
-    SubmissionStatus,
-    settled,
-)
+from twinledger.server.ordering.statuses import Outcome, SubmissionStatus, settled
+from twinledger.server.ordering.submission import Submission
 from twinledger.server.segments.reading.source import ReadableFiles, SeriesReads
 from twinledger.server.services.outcomes import Outcomes, Result
 from twinledger.server.services.path_checks import check_paths

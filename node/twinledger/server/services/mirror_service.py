@@ -23,7 +23,7 @@ from twinledger.server.calls.methods import FIELDS, Audience, rpc
 from twinledger.server.calls.readers import ReaderThreads, serialized
 from twinledger.server.certifying.heads import Heads
 from twinledger.server.ordering.commit_notifier import CommitNotifier
-from twinledger.server.ordering.submission import Outcome
+from twinledger.server.ordering.statuses import Outcome
 from twinledger.server.snapshots.archive import Archive
 from twinledger.server.storage.chain.changed_records import read_part
 from twinledger.server.storage.chain.reader import ChainReader

@@ -28,7 +28,7 @@ from twinledger.server.ordering.commit_notifier import CommitNotifier
 from twinledger.server.ordering.default_allowance import DefaultAllowance
 from twinledger.server.ordering.pool import Pool
 from twinledger.server.ordering.replica import Replica
-from twinledger.server.ordering.submission import Outcome
+from twinledger.server.ordering.statuses import Outcome
 from twinledger.server.peers.former_addresses import moved_warnings
 from twinledger.server.replication.alarms import ContentAlarms
 from twinledger.server.resources import Resources

@@ -21,13 +21,8 @@ from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.transaction import TransactionId
 from twinledger.core.proofs.building.sources import Location
 from twinledger.server.ordering.fair_queue import Account
-from twinledger.server.ordering.submission import (
-    Outcome,
-    Settled,
-    Submission,
-    SubmissionStatus,
-    Waiting,
-)
+from twinledger.server.ordering.statuses import Outcome, Settled, SubmissionStatus, Waiting
+from twinledger.server.ordering.submission import Submission
 from twinledger.v1 import ledger_service_pb2 as pb
 
 Settle = Callable[[Sequence[Location]], Awaitable[Sequence[Settled]]]

@@ -42,8 +42,8 @@ from twinledger.server.calls.cpu_quota import CpuQuota
 from twinledger.server.calls.methods import FIELDS, FRAME_BYTES, LISTS, Audience, error_message, rpc
 from twinledger.server.calls.readers import ReaderThreads, serialized, take_at_most
 from twinledger.server.certifying.heads import Heads
-from twinledger.server.ordering.preparation import is_little
-from twinledger.server.ordering.proposer import FORWARD_BYTES
+from twinledger.server.ordering.forwarding import FORWARD_BYTES
+from twinledger.server.ordering.preparation import fits_inline
 from twinledger.server.ordering.replica import Replica
 from twinledger.server.ordering.submission import Submission
 from twinledger.server.peers import consensus_wire
@@ -455,7 +455,7 @@ class PeerService:
         for entry in undecided:
             raws = self.replica.blocks.get(entry).within(limits)
             is_soon = entry.index <= self.submission.notifier.height + _PREPARED_AHEAD
-            if is_soon and not is_little(raws):
+            if is_soon and not fits_inline(raws):
                 self.submission.preparation.start(raws)
 
 

@@ -21,7 +21,7 @@ from twinledger.core.twins.series.range_totals import Totals
 from twinledger.core.twins.state_kinds import read_leaf
 from twinledger.core.twins.visibility import sees_detail
 from twinledger.server.calls.readers import check_read
-from twinledger.server.ordering.submission import Expired, Settled, SubmissionStatus, Waiting
+from twinledger.server.ordering.statuses import Expired, Settled, SubmissionStatus, Waiting
 from twinledger.server.storage.chain.reader import StoredBlock
 from twinledger.v1 import (
     access_pb2,

@@ -61,7 +61,7 @@ from twinledger.core.twins.reading import find_twin, load_twin
 from twinledger.core.twins.rules import protection
 from twinledger.core.twins.state_kinds import TABLE, Readers, kind_of, leaf_records
 from twinledger.core.twins.visibility import Visibility
-from twinledger.server.ordering.submission import Settled
+from twinledger.server.ordering.statuses import Settled
 from twinledger.server.services.rendering import render_receipt, twin_message
 from twinledger.server.storage.chain.reader import ChainReader
 from twinledger.server.storage.chain.records import after_prefix

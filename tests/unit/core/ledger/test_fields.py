@@ -23,7 +23,7 @@ from twinledger.core.twins.operations.exposure import kept_out
 from twinledger.portal.web.errors import body_of
 from twinledger.server.calls.handlers import abort
 from twinledger.server.calls.methods import error_message
-from twinledger.server.ordering.submission import Settled
+from twinledger.server.ordering.statuses import Settled
 from twinledger.server.services.rendering import render_receipt
 from twinledger.system.rpc import from_message, from_rpc
 from twinledger.v1.block_pb2 import Receipt

@@ -22,8 +22,8 @@ from twinledger.core.ledger.block import encode_body
 from twinledger.core.ledger.receipt import Event
 from twinledger.server.ordering.applier import Applier
 from twinledger.server.ordering.decoded_blocks import DecodedBlocks
+from twinledger.server.ordering.pacing import Pace
 from twinledger.server.ordering.preparation import Preparation
-from twinledger.server.ordering.proposer import Pace
 
 
 def failing(*_: object) -> Event:

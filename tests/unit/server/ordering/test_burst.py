@@ -9,8 +9,8 @@ import pytest
 
 from tests.support.client.looped import looped, until
 from tests.support.node_parts.ordering import CALLER, Leader, world
-from twinledger.server.ordering import proposer as bursts
-from twinledger.server.ordering.proposer import WAITS_MAX, Burst
+from twinledger.server.ordering import pacing
+from twinledger.server.ordering.pacing import WAITS_MAX, Burst
 
 
 class Timers(list[Callable[[], None]]):
@@ -81,7 +81,7 @@ async def test_a_follower_forwards_although_each_burst_is_followed_by_the_next(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """One transaction, repeated at every turn, kept all from the leader, which was then blamed."""
-    monkeypatch.setattr(bursts, "QUIET_S", 0)
+    monkeypatch.setattr(pacing, "QUIET_S", 0)
     with world(tmp_path) as here:
         leader, repeated = Leader(here.node, lambda _: []), here.transaction("repeated")
         await here.submission.submit([repeated], CALLER)

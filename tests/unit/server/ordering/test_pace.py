@@ -2,7 +2,7 @@
 
 import pytest
 
-from twinledger.server.ordering.proposer import Pace
+from twinledger.server.ordering.pacing import Pace
 
 FIXED_S = 0.004
 """What every block takes, however small."""

@@ -126,7 +126,7 @@ def test_abandoned_work_is_cancelled_when_nobody_else_waits_for_it(prepared_now)
     left, shared, ordered = raws(5 * CHUNK), raws(CHUNK, size=30), raws(CHUNK, size=40)
     threads = Waiting()
     preparing = Preparation(threads, Limits, bytes(32))
-    unused: dict[str, Any] = dict.fromkeys(("chain", "notifier", "proposer", "refusing"))
+    unused: dict[str, Any] = dict.fromkeys(("chain", "notifier", "proposer", "current_refusal"))
     unused["screening"] = unused["allowance"] = None
     unused["pool"] = pool = Pool(20_000, 64 << 20)
     submission = Submission(preparation=preparing, limits=Limits, block_time_us=0, **unused)

@@ -12,7 +12,6 @@ from tests.support.node_parts.ordering import Leader
 from twinledger.core.ledger.block import BlockBody
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.transaction import TransactionId
-from twinledger.server.ordering import proposer
 from twinledger.server.ordering.fair_queue import Account
 from twinledger.v1.ledger_service_pb2 import Error
 from twinledger.v1.peer_service_pb2 import ForwardRefusal
@@ -240,7 +239,7 @@ async def test_a_leader_without_room_is_offered_few_large_transactions_again() -
 def test_whatever_the_leader_answers_a_transaction_is_soon_offered_again(
     answer: list[ForwardRefusal], monkeypatch: pytest.MonkeyPatch
 ):
-    monkeypatch.setattr(proposer, "_RETRY_S", 0)
+    monkeypatch.setattr("twinledger.server.ordering.forwarding._FAILURE_PAUSE_S", 0)
 
     async def story() -> None:
         node = Led()

@@ -24,10 +24,10 @@ from twinledger.core.ledger.block import encode_body
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.transaction import sign
 from twinledger.core.twins.series.corrections import SampleChange
-from twinledger.server.ordering import screening
 from twinledger.server.ordering.lag import LeaderContact, UnexecutedPuts
 from twinledger.server.ordering.pool import Pool
-from twinledger.server.ordering.submission import Waiting
+from twinledger.server.ordering.screening import screen as screening
+from twinledger.server.ordering.statuses import Waiting
 
 PUT = op.put_content("a", "reported/x", bytes(range(32)), ["member:utility"])
 PLAIN = op.update_twin("a", set={"x": "secret"})

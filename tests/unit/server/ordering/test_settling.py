@@ -16,7 +16,8 @@ from twinledger.core.ledger.wire import read_message
 from twinledger.server.ordering.commit_notifier import CommitNotifier
 from twinledger.server.ordering.fair_queue import Account
 from twinledger.server.ordering.pool import Pool
-from twinledger.server.ordering.submission import Expired, Outcome, Settled, Submission
+from twinledger.server.ordering.statuses import Expired, Outcome, Settled
+from twinledger.server.ordering.submission import Submission
 from twinledger.v1.transaction_pb2 import SignedTransaction
 
 
@@ -36,7 +37,7 @@ class Waiting:
             screening=Mock(),
             limits=lambda: DEFAULT_LIMITS,
             block_time_us=chain.now_us,
-            refusing=unused,
+            current_refusal=unused,
             allowance=unused,
         )
         transaction = parse(raw, DEFAULT_LIMITS)

@@ -21,7 +21,7 @@ from twinledger.core.ledger.transaction import TransactionId
 from twinledger.core.proofs.building.sources import Location
 from twinledger.server.ordering import submission as admission
 from twinledger.server.ordering.fair_queue import Account
-from twinledger.server.ordering.submission import Expired, Locating, Waiting
+from twinledger.server.ordering.statuses import Expired, Locating, Waiting
 
 
 @looped
@@ -183,11 +183,11 @@ async def test_transactions_left_over_by_a_block_are_pending_again_and_get_no_an
 async def test_nothing_is_kept_of_a_transaction_that_is_not_pending(tmp_path: Path) -> None:
     with world(tmp_path) as here:
         full = LedgerError(Code.POOL_FULL)
-        here.submission.refusing = lambda: full
+        here.submission.current_refusal = lambda: full
         ((_, standing),) = await here.submission.submit([here.transaction("refused")], CALLER)
         assert standing is full
         assert not here.submission.preparation._kept
-        here.submission.refusing = lambda: None
+        here.submission.current_refusal = lambda: None
         waits = here.transaction("waits")
         await here.submission.submit([waits, b"no transaction"], CALLER)
         assert list(here.submission.preparation._kept) == [waits]

@@ -20,7 +20,8 @@ from twinledger.core.proofs.building.sources import Location
 from twinledger.server.ordering.commit_notifier import CommitNotifier
 from twinledger.server.ordering.fair_queue import Account
 from twinledger.server.ordering.pool import Pool
-from twinledger.server.ordering.submission import Submission, settled
+from twinledger.server.ordering.statuses import settled
+from twinledger.server.ordering.submission import Submission
 from twinledger.server.services.outcomes import MESSAGE_PARTS, Outcomes
 from twinledger.server.storage.chain.reader import ChainReader
 

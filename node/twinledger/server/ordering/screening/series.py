@@ -1,4 +1,4 @@
-"""The part of `screening` that finds the suspects for private series. It rests before protocol 3.
+"""Finds the suspect transactions for private series. It does nothing before protocol 3.
 
 A series also turns private when its twin is created, migrated or sold into a private model, and the
 bytes of a block do not show that. But a leader has admitted all that it has not executed yet. So a
@@ -29,8 +29,8 @@ from twinledger.core.twins.operations.series_exposure import exposed_value, has_
 from twinledger.core.twins.private.bindings import PRIVATE_TWINS
 from twinledger.core.twins.private.defaults import PRIVATE_MODELS
 from twinledger.core.twins.reading import find_twin
-from twinledger.server.ordering.deferring import ANY_TWIN, Deferring
 from twinledger.server.ordering.pool import Pool
+from twinledger.server.ordering.screening.deferring import ANY_TWIN, Deferring
 from twinledger.server.storage.chain.store import ChainStore
 from twinledger.v1.operation_pb2 import Approve, CreateTwin, MigrateTwin, TransferTwin
 from twinledger.v1.private_series_pb2 import BindSeries, SetPrivateModel

@@ -19,7 +19,7 @@ A node that lags does not know every private path. Three things make up for that
   caught up and screened its pool again;
 * the leader, which knows every committed block, screens what is forwarded.
 
-`series_screening` adds the suspects for private series, and `share_exposure` those for FHIR files.
+`series` adds the suspects for private series, and `share_exposure` those for FHIR files.
 """
 
 import asyncio
@@ -58,22 +58,22 @@ from twinledger.core.twins.operations.exposure import (
 from twinledger.core.twins.operations.series_exposure import with_asked
 from twinledger.core.twins.operations.share_exposure import unchecked_share
 from twinledger.server.ordering.commit_notifier import CommitNotifier
-from twinledger.server.ordering.creations import (
+from twinledger.server.ordering.fair_queue import Account, Line
+from twinledger.server.ordering.lag import MODEL_TAG, READERS
+from twinledger.server.ordering.pool import Pending, Pool
+from twinledger.server.ordering.preparation import Preparation, fits_inline
+from twinledger.server.ordering.reads import ReadHeights
+from twinledger.server.ordering.replica import Replica
+from twinledger.server.ordering.screening.creations import (
     Awaited,
     Creations,
     created_twins,
     written_twin,
     written_twins,
 )
-from twinledger.server.ordering.deferring import Deferring
-from twinledger.server.ordering.fair_queue import Account, Line
-from twinledger.server.ordering.known_public import KnownPublic
-from twinledger.server.ordering.lag import MODEL_TAG, READERS
-from twinledger.server.ordering.pool import Pending, Pool
-from twinledger.server.ordering.preparation import Preparation, is_little
-from twinledger.server.ordering.reads import ReadHeights
-from twinledger.server.ordering.replica import Replica
-from twinledger.server.ordering.series_screening import SeriesScreen
+from twinledger.server.ordering.screening.deferring import Deferring
+from twinledger.server.ordering.screening.known_public import KnownPublic
+from twinledger.server.ordering.screening.series import SeriesScreen
 from twinledger.server.storage.chain.reader import ChainReader
 from twinledger.server.storage.chain.store import ChainStore
 from twinledger.v1.content_pb2 import PutContent
@@ -283,7 +283,7 @@ class Screening:
             with self.chain.reading() as chain:
                 return suspects_in(chain)
 
-        if is_little([each.raw for each in prepared]):
+        if fits_inline([each.raw for each in prepared]):
             suspects = suspects_in(self.chain)
         else:
             async with self._threads.turn(party):
