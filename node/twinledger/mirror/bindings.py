@@ -119,7 +119,9 @@ def of_twin(view: View, twin_id: str) -> list[BindingRule]:
             else:
                 is_hidden = True
         unseen = (
-            it for it in keys_holding(definition.watched_paths) if private.find(view, twin_id, it)
+            key
+            for key in keys_holding(definition.watched_paths)
+            if private.find(view, twin_id, key)
         )
         result.append(BindingRule(version, is_followed, is_hidden, pending, fan_out, (*unseen,)))
     return result
@@ -147,10 +149,10 @@ def _pending(
     position = records.acceptance_position(view.state, rule, twin.owner)
     if watch.acceptance != position and not is_followed:  # the ledger will begin to count anew
         return None
-    private = [private_series_key(twin.twin_id, each) for each in series_at(second.silent)]
+    private = [private_series_key(twin.twin_id, series) for series in series_at(second.silent)]
     if watch.run is None or any(map(view.state.get, private)):
         return None
-    written_us = max((_written_us(view, twin.twin_id, each) for each in second.silent), default=0)
+    written_us = max((_written_us(view, twin.twin_id, path) for path in second.silent), default=0)
     time_us = due_us(second, watch.run, written_us)
     return None if time_us is None else PendingFiring(max(watch.run.since_us, written_us), time_us)
 
@@ -189,17 +191,17 @@ def _refused(view: View, twin_id: str, rule: str) -> list[RefusedPart]:
     position = (_FIRINGS.height, _FIRINGS.transaction_index, _FIRINGS.position)
     of_rule = (_FIRINGS.twin_id == twin_id, _FIRINGS.rule == rule)
     own = select(*position).where(*of_rule, disclosure.IS_OWN, ~_FIRINGS.failed)
-    start = view.row(own.order_by(*(each.desc() for each in position)).limit(1)) or (0, 0, 0)
+    start = view.row(own.order_by(*(column.desc() for column in position)).limit(1)) or (0, 0, 0)
     query = select(_FIRINGS.related_id, _FIRINGS.code).where(
         *(*of_rule, _FIRINGS.failed, _FIRINGS.related_id.is_not(None)),
         _FIRINGS.height >= start[0],
-        tuple_(*position) > tuple_(*(literal(each, BigInteger) for each in start)),
+        tuple_(*position) > tuple_(*(literal(number, BigInteger) for number in start)),
         disclosure.is_readable(view),
     )
     prefix = progress.skipped_prefix(twin_id, rule)
     if skipped := [*islice(view.state.scan(prefix), REFUSALS_LISTED)]:  # it may have been retried
         part_ids = [key.removeprefix(prefix).decode() for key, _ in skipped]
         query = query.where(_FIRINGS.related_id.in_(part_ids))
-    order = [each.desc() for each in position] if skipped else position
+    order = [column.desc() for column in position] if skipped else position
     rows = view.rows(query.order_by(*order).limit(REFUSALS_LISTED))
-    return [RefusedPart(*each) for each in sorted({it[0]: it[1] for it in rows[::-1]}.items())]
+    return [RefusedPart(*part) for part in sorted({row[0]: row[1] for row in rows[::-1]}.items())]

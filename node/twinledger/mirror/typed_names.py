@@ -16,7 +16,7 @@ _COMPARED_MAX: Final = 200
 
 def split_names(texts: Iterable[str]) -> tuple[str, ...]:
     """Returns the names in lists such as ``soh, co2``, each once."""
-    names = (each.strip() for text in texts for each in _COMMA.split(text))
+    names = (name.strip() for text in texts for name in _COMMA.split(text))
     return tuple(dict.fromkeys(filter(None, names)))
 
 
@@ -30,10 +30,10 @@ def suggestion(typed: str, known: Collection[str], offered: Collection[str] | No
 
     It has the similar ones among those known, or else some of those offered: by default the same.
     """
-    by_folded = {each.casefold(): each for each in sorted(known)}
+    by_folded = {name.casefold(): name for name in sorted(known)}
     close = get_close_matches(typed.casefold()[:_COMPARED_MAX], by_folded)
-    near = [by_folded[each] for each in close]
-    near += [each for each in sorted(known) if each.endswith(f"/{typed}") and each not in near]
+    near = [by_folded[folded] for folded in close]
+    near += [name for name in sorted(known) if name.endswith(f"/{typed}") and name not in near]
     if near:
         return f"; did you mean {printable(' or '.join(near[:_NAMED_MAX]))}?"
     names = known if offered is None else offered

@@ -133,7 +133,7 @@ def is_same_quantity(unit: str, other: str) -> bool:
 
 
 def _candidates(unit: str, model_unit: str) -> list[str]:
-    return [it for it in unit.split(OR) if not _is_label(it, model_unit)]
+    return [candidate for candidate in unit.split(OR) if not _is_label(candidate, model_unit)]
 
 
 def _title_reason(unit: str, model_unit: str) -> str:
@@ -144,8 +144,12 @@ def _without_labels(unit: str, model_unit: str) -> str:
     """Of several mere words, the model's own unit wins, but not among those of titles."""
     units = _candidates(unit, model_unit)
     if units and all(map(is_of_title, units)):
-        return min(units, key=lambda it: _stated_conversion(it, model_unit) is SAME)
-    own = (it for it in units if is_mere_word(it) and read_unit(it) == model_unit)
+        return min(units, key=lambda candidate: _stated_conversion(candidate, model_unit) is SAME)
+    own = (
+        candidate
+        for candidate in units
+        if is_mere_word(candidate) and read_unit(candidate) == model_unit
+    )
     return next(own, OR.join(units))
 
 

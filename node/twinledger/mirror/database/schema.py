@@ -715,7 +715,7 @@ moved_stretches: Final = _table(
     Column("type", _NAME),  # NULL for numbers
 )
 
-EPISODE_TABLES: Final = tuple(it.to_metadata(metadata) for it in episode_schema.TABLES)
+EPISODE_TABLES: Final = tuple(table.to_metadata(metadata) for table in episode_schema.TABLES)
 STATE_TABLES: Final = (
     *(twins, properties, relationships, series, typed_values, totals, rules, models, members),
     *(removed_members, nodes, identities, proposals, votes, twin_counts),

@@ -72,32 +72,32 @@ def update(table: AlarmTable, track: Track, periods: list[tuple[int, int]]) -> b
     count = min(EVENTS_MAX, _CORRECTED_EVENTS_MAX) if track.is_corrected else EVENTS_MAX
     condition, events = track.inputs.condition, new_events(table, track, count)
     own, others = defaultdict[str, list[Firing]](list), []
-    for it in events:
-        is_own = it.author == version_name(track.rule, track.rule_version)
-        if is_own and it.name in condition.names:
-            own[it.name].append(it)
+    for event in events:
+        is_own = event.author == version_name(track.rule, track.rule_version)
+        if is_own and event.name in condition.names:
+            own[event.name].append(event)
         else:
-            names = track.twin_id, it.name, *split_version_name(it.author)
-            alarm = Alarm(table.id_of(track.twin_id, it.version), *names, Kind.EVENT)
-            if it.name == NOTICE_FAILED and troubles.is_settled(
-                table.view, track, it.author, it.height
+            names = track.twin_id, event.name, *split_version_name(event.author)
+            alarm = Alarm(table.id_of(track.twin_id, event.version), *names, Kind.EVENT)
+            if event.name == NOTICE_FAILED and troubles.is_settled(
+                table.view, track, event.author, event.height
             ):
                 alarm = alarm._replace(verdict=Verdict.UNFOUNDED)
-            others.append(fired(alarm, [it]))
-        track.judged_version = it.version
+            others.append(fired(alarm, [event]))
+        track.judged_version = event.version
     table.save(others, ())
-    links = [(it.twin_id, it.version, it.alarm_id) for it in others]
+    links = [(other.twin_id, other.version, other.alarm_id) for other in others]
     bulk.upsert(table.store, episode_schema.firings, links)
     for name in condition.names:
-        spans = [(span_of(track, it), it) for it in own[name]]
+        spans = [(span_of(track, event), event) for event in own[name]]
         # An episode may take a firing from the one before it, and hold back the next.
         earlier_us, later_us = condition.duration_us + 1, condition.rule.dead_time_us
         wanted = [(max(start - earlier_us, 0), end + later_us) for start, end in periods]
         wanted += [span for span, _ in spans]
         for from_us, to_us in [(0, END_US)] if condition.in_total else _united(wanted):
-            new = [it for span, it in spans if from_us <= span[0] < to_us]
+            new = [event for span, event in spans if from_us <= span[0] < to_us]
             _renew(Matching(table, track, name, (from_us, min(to_us, END_US)), new))
-    track.end_renewal([*periods, *(span_of(track, it) for it in events)])
+    track.end_renewal([*periods, *(span_of(track, event) for event in events)])
     return len(events) == count
 
 
@@ -131,11 +131,13 @@ def _renew(matching: Matching) -> None:
     table, matches, rest = (
         matching.table,
         matching.matches,
-        {it.alarm_id: it for it in matching.rows},
+        {row.alarm_id: row for row in matching.rows},
     )
     result = list[tuple[Alarm, list[Firing]]]()
     for match in matches:
-        match.rows += [rest.pop(it.alarm_id) for it in match.firings if it.alarm_id in rest]
+        match.rows += [
+            rest.pop(firing.alarm_id) for firing in match.firings if firing.alarm_id in rest
+        ]
     for firing in matching.lone:
         row = rest.pop(firing.alarm_id, None) or _new(matching, "fired", firing.version)
         result.append((_without_episode(matching, row, firing), [firing]))
@@ -143,26 +145,30 @@ def _renew(matching: Matching) -> None:
         time_us = END_US if row.state == AlarmState.PENDING else row.time_us
         near = matching.near(row.from_us, row.to_us, time_us)
         near = near or matching.survivors(row.from_us, row.to_us)
-        if near := [it for it in near if it.firings or matching.is_alarm(it.anchor)]:
+        if near := [
+            candidate
+            for candidate in near
+            if candidate.firings or matching.is_alarm(candidate.anchor)
+        ]:
             near[0].rows.append(row)
         elif row.state != AlarmState.PENDING:
             result.append((_without_episode(matching, row, None), []))
     dead_times = _earlier_dead_times(matching)
     for match in matches:
-        match.rows.sort(key=lambda it: (it.state == AlarmState.PENDING, it.from_us))
+        match.rows.sort(key=lambda row: (row.state == AlarmState.PENDING, row.from_us))
         if alarm := _alarm(matching, match, dead_times.end_us(match.anchor)):
             result.append((alarm, match.firings))
             dead_times.begin(alarm, match.anchor)
-        merged = (it for it in match.rows[1:] if it.state != AlarmState.PENDING)
-        result += [(it._replace(state=AlarmState.MERGED, firings=0), []) for it in merged]
-    gone = {it.alarm_id for it in matching.rows} - {it.alarm_id for it, _ in result}
-    bulk.delete(table.store, episode_schema.alarms, [(it,) for it in gone])
-    table.save((it for it, _ in result), matching.rows)
+        merged = (row for row in match.rows[1:] if row.state != AlarmState.PENDING)
+        result += [(row._replace(state=AlarmState.MERGED, firings=0), []) for row in merged]
+    gone = {row.alarm_id for row in matching.rows} - {renewed.alarm_id for renewed, _ in result}
+    bulk.delete(table.store, episode_schema.alarms, [(alarm_id,) for alarm_id in gone])
+    table.save((renewed for renewed, _ in result), matching.rows)
     links = [
-        (alarm.twin_id, it.version, alarm.alarm_id)
+        (alarm.twin_id, firing.version, alarm.alarm_id)
         for alarm, firings in result
-        for it in firings
-        if it.alarm_id != alarm.alarm_id
+        for firing in firings
+        if firing.alarm_id != alarm.alarm_id
     ]
     bulk.upsert(table.store, episode_schema.firings, links)
 
@@ -172,7 +178,9 @@ def _earlier_dead_times(matching: Matching) -> _DeadTimes:
     dead_times = _DeadTimes(dead_us)
     for row in matching.stored(matching.from_us - dead_us, matching.from_us) if dead_us else ():
         own = matching.layer.episodes(row.from_us, row.to_us)
-        dead_times.begin(row, next((it for it in own if it.state == State.HELD), None))
+        dead_times.begin(
+            row, next((episode for episode in own if episode.state == State.HELD), None)
+        )
     return dead_times
 
 
@@ -186,7 +194,7 @@ def _new(matching: Matching, *cause: object) -> Alarm:
 
 def _alarm(matching: Matching, match: Match, free_us: int) -> Alarm | None:
     track, anchor, firings = matching.track, match.anchor, match.firings
-    known = [it for it in match.rows if it.state != AlarmState.PENDING]
+    known = [row for row in match.rows if row.state != AlarmState.PENDING]
     # A part of an episode could look newer than a closing, or an earlier term's alarm of the whole.
     is_part = track.is_stale(anchor.start_us - 1, anchor.to_us + 1) and (
         bool(track.earlier_terms) or matching.table.has_closings(*matching.key[:2])
@@ -199,11 +207,11 @@ def _alarm(matching: Matching, match: Match, free_us: int) -> Alarm | None:
     alarm = match.rows[0] if match.rows else _new(matching, anchor.start_us)
     verdict = Verdict.AGREED if firings else Verdict.MISSED
     alarm = alarm._replace(verdict=verdict, firings=0)
-    seen = {it: getattr(alarm, it) for it in RETURNING} if is_part else {}
+    seen = {field: getattr(alarm, field) for field in RETURNING} if is_part else {}
     alarm = with_figures(matching, alarm, anchor.span, match.removal)
     alarm = alarm._replace(**seen) if seen else alarm
     alarm = fired(alarm, firings) if firings else _dated(matching, match, alarm, free_us)
-    if firings and any(it.state == AlarmState.OPEN for it in known[1:]):
+    if firings and any(row.state == AlarmState.OPEN for row in known[1:]):
         # A closed part hides no other.
         alarm = alarm._replace(peak_height=max(alarm.peak_height, anchor.height))
     if is_part:
@@ -218,14 +226,14 @@ def _dated(matching: Matching, match: Match, alarm: Alarm, free_us: int) -> Alar
     anchor, since = match.anchor, matching.track.since_height
     # One from before a pause keeps its date, also while it is pending, as in a new mirror.
     dated = (
-        it
-        for it in match.rows
-        if it.is_founded or (it.state == AlarmState.PENDING and it.height < since)
+        row
+        for row in match.rows
+        if row.is_founded or (row.state == AlarmState.PENDING and row.height < since)
     )
     last = max(dated, key=attrgetter("height", "known_us"), default=None)
     if last and (last.height < since or not _was_a_part(last, alarm, anchor)):
         names = ("version", "height", "block_time_us", "known_us")
-        alarm = alarm._replace(**{it: getattr(last, it) for it in names})
+        alarm = alarm._replace(**{field: getattr(last, field) for field in names})
     else:
         made_height = matching.made_height(match)
         alarm = dating.arisen(matching.table, matching.layer, alarm, anchor, free_us, made_height)

@@ -82,7 +82,7 @@ class BlockIntake:
         with closing(self._backlog):
             async with asyncio.TaskGroup() as tasks:
                 await self._begin()
-                others = [tasks.create_task(each) for each in (self._receive(), self._confirm())]
+                others = [tasks.create_task(work) for work in (self._receive(), self._confirm())]
                 await self._store_all()
                 for task in others:
                     task.cancel()
@@ -259,10 +259,10 @@ class BlockIntake:
     async def _with_writes(self, blocks: list[CertifiedBlock]) -> list[CertifiedBlock]:
         """Returns the first of the next blocks, with their writes if those can be derived."""
         catch_up = self._catch_up
-        has_input = self._position.height is not None and all(each.body for each in blocks)
+        has_input = self._position.height is not None and all(block.body for block in blocks)
         # After an overflow more writes may be missing, and a new child would load the state again.
         goes_on = self._is_executing and self._backlog.has_overflowed
-        is_needed = goes_on or any(each.writes is None for each in blocks)
+        is_needed = goes_on or any(block.writes is None for block in blocks)
         if catch_up is None or not has_input or not is_needed:
             await self._stop_executing()
             return blocks
@@ -307,4 +307,4 @@ async def _records(
     messages: AsyncIterator[pb.StreamStateResponse],
 ) -> AsyncGenerator[Records]:
     async for message in messages:
-        yield [(each.key, each.value) for each in message.records]
+        yield [(record.key, record.value) for record in message.records]

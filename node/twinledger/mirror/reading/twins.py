@@ -69,7 +69,7 @@ def page(
     start = sorting.Position(*paging.position) if paging.position else None
     positions = sorting.following(paging.view, where, sort, start, limit + 1)
     listed, last = split(positions, limit, tuple)
-    items = [*_listed(paging.view, [each.twin_id for each in listed], columns)]
+    items = [*_listed(paging.view, [entry.twin_id for entry in listed], columns)]
     if after:
         return paging.page(items, last)
     blank = [path for path in columns if not items or any(path not in t.values for t in items)]
@@ -80,7 +80,7 @@ def page(
     if is_file:
         notes = (*dict.fromkeys((*notes, *warnings.of_private_columns(view, where, columns))),)
     elif view.has_private_series:
-        doubts = warnings.of_last_samples(view, [each.id for each in items], columns)
+        doubts = warnings.of_last_samples(view, [item.id for item in items], columns)
         notes = (*dict.fromkeys((*notes, *doubts)),)
     return replace(paging.page(items, last), warnings=(*notes, *_earlier_unit(view, items)))
 
@@ -101,7 +101,7 @@ def following(view: View, where: Filter, after_id: str, limit: int) -> list[List
     """Returns the first twins whose ids follow a text, for a list with cursors of its own."""
     start = sorting.Position(sorting.UNORDERED, after_id)
     positions = sorting.following(view, where, "id", start, limit)
-    return [*_listed(view, [each.twin_id for each in positions], ())]
+    return [*_listed(view, [position.twin_id for position in positions], ())]
 
 
 def count(view: View, where: Filter = EVERY_TWIN, *, most: int = 10_000) -> int:
@@ -117,7 +117,7 @@ def among(view: View, where: Filter, twin_ids: Sequence[str]) -> set[str]:
     matching = set[str]()
     for first in range(0, len(twin_ids), _IDS_PER_QUERY):
         batch = twin_ids[first : first + _IDS_PER_QUERY]
-        matching.update(each for (each,) in view.rows(query.where(twin_id.in_(batch))))
+        matching.update(match_id for (match_id,) in view.rows(query.where(twin_id.in_(batch))))
     return matching
 
 
@@ -149,7 +149,7 @@ def values_at(
         chosen = selection.of_twins(twin, selection.narrowest(POINTS_MAX))
     else:
         check_limit(max(1, len(twin_ids)), POINTS_MAX, "the number of twins")
-        ids = [names.twin_id(each) for each in twin_ids]
+        ids = [names.twin_id(text) for text in twin_ids]
         chosen = and_(twin.c.twin_id.in_(ids), selection.includes(twin.c.twin_id))
     points: dict[str, Point] = {}
     for key in reversed(keys_of(path)):
@@ -170,17 +170,19 @@ def _private_points(moment: Moment, key: str, ids: Select[Any], limit: int) -> d
     """Returns the last samples of the first twins that keep a series private."""
     view, (twin_id,) = moment.view, ids.selected_columns
     query = ids.where(bindings.is_private(view, twin_id, key), rights.reads(view, twin_id, key))
-    private = [each for (each,) in view.rows(query.order_by(twin_id).limit(POINTS_MAX))]
+    private = [private_id for (private_id,) in view.rows(query.order_by(twin_id).limit(POINTS_MAX))]
     points = dict[str, Point]()
     for first in range(0, len(private), size := max(limit, _IDS_PER_QUERY)):
         some = private[first : first + size]
         public = fetching.readable_values(replace(moment, view=view.in_public()), some, key)
-        for each, it in latest.chosen(moment, bindings.among(view, key, some), public.items()):
-            if isinstance(it, Value):
-                points[each] = Point(key, it.value, it.time_us, it.version)
-            elif large_values.may_decode(view, it.json):
-                value = large_values.decode(view, it.json, it.number)
-                points[each] = Point(key, value, it.time_us, None, it.height)
+        for chosen_id, sample in latest.chosen(
+            moment, bindings.among(view, key, some), public.items()
+        ):
+            if isinstance(sample, Value):
+                points[chosen_id] = Point(key, sample.value, sample.time_us, sample.version)
+            elif large_values.may_decode(view, sample.json):
+                value = large_values.decode(view, sample.json, sample.number)
+                points[chosen_id] = Point(key, value, sample.time_us, None, sample.height)
         if len(points) >= limit:
             break
     return points
@@ -211,13 +213,16 @@ def _listed(view: View, ids: Sequence[str], columns: Sequence[str]) -> Iterator[
     by_path, hidden = dict[str, dict[str, Value]](), dict[str, set[str]]()
     for path in columns:
         values = path_values.of_twins(moment, ids, path).items()
-        described = {each: models.described(rows[each][1], value) for each, value in values}
+        described = {
+            described_id: models.described(rows[described_id][1], value)
+            for described_id, value in values
+        }
         by_path[path] = units.as_written(view, described)
         private = path_values.private_series(view, [*{*ids} - {*described}], path)
-        hidden[path] = {each.twin_id for each in private}
+        hidden[path] = {series.twin_id for series in private}
     for twin_id in ids:
         version, model, owner, retired, custodian = rows[twin_id]
         chosen = {path: values[twin_id] for path, values in by_path.items() if twin_id in values}
-        rights.confirm(view, twin_id, (path_values.stored(each).key for each in chosen.values()))
+        rights.confirm(view, twin_id, (path_values.stored(value).key for value in chosen.values()))
         closed = tuple(path for path in columns if twin_id in hidden[path])
         yield ListedTwin(twin_id, model, owner, version, bool(retired), chosen, closed, custodian)

@@ -102,13 +102,13 @@ class Outlooks:
         twin = find_twin(self._state, TwinId(twin_id))
         if twin is None:
             return []
-        rules = [self._book.find(self._before, each) for each in binding_rules(self._state, twin)]
+        rules = [self._book.find(self._before, name) for name in binding_rules(self._state, twin)]
         outlooks = [
             outlook
             for rule in filter(None, rules)
             if (outlook := self._with_report(twin, rule)) is not None
         ]
-        return [each for each in outlooks if each.at_us is not None or not twin.retired]
+        return [outlook for outlook in outlooks if outlook.at_us is not None or not twin.retired]
 
     def _with_report(self, twin: TwinRecord, rule: ActiveRule) -> Outlook | None:
         """Returns a rule's outlook, which is due if it has a private series to report."""
@@ -141,7 +141,10 @@ class Outlooks:
     ) -> None:
         """Fills in the outlook of a timed rule. What its turn writes is thrown away."""
         state, now_us, budget = self._before, self._now_us, transaction_budget(self._limits)
-        targets = [tallies.only_target(state, twin.twin_id, it) for it in second.relationships]
+        targets = [
+            tallies.only_target(state, twin.twin_id, relationship)
+            for relationship in second.relationships
+        ]
         outlook.targets = tuple(filter(None, targets))
         access = charged_access(state, twin, now_us, budget)
         bound = TwinWithRules(Changed(twin, [rule.name], 0, False), [rule], access, [])

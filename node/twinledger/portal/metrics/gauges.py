@@ -124,14 +124,14 @@ def _of_outputs(report: OutputReport) -> Iterator[Metric]:
         ("set_aside_events", "Events that wait for the operator.", "set_aside"),
         ("stopped", "1 while it is stopped by 410 Gone.", "stopped"),
     ):
-        values = {each.name: getattr(each, field) for each in report.webhooks}
+        values = {webhook.name: getattr(webhook, field) for webhook in report.webhooks}
         yield labelled(f"mirror_webhook_{suffix}", text, "webhook", values)
-    problems = {each.name: each.problem is not None for each in report.webhooks}
+    problems = {webhook.name: webhook.problem is not None for webhook in report.webhooks}
     yield labelled("mirror_webhook_problem", "1 while its status names one.", "webhook", problems)
     for field, text in (("delivered", "Accepted events."), ("failures", "Failed requests.")):
         family = CounterMetricFamily(f"twinledger_mirror_webhook_{field}", text, labels=["webhook"])
-        for each in report.webhooks:
-            family.add_metric([each.name], getattr(each, field))
+        for webhook in report.webhooks:
+            family.add_metric([webhook.name], getattr(webhook, field))
         yield family
     is_unused = report.file_problem is not None
     yield gauge("mirror_webhooks_file_problem", "1 while a changed file is unusable.", is_unused)

@@ -158,7 +158,7 @@ class Admission:
 
     def has_passwords(self) -> bool:
         """Returns whether anybody could log in with a password."""
-        return not all(each.is_token for each in self._logins.all().values())
+        return not all(login.is_token for login in self._logins.all().values())
 
     async def confirm(self, principal: Principal) -> None:
         """Does what `check` does, after reading the identity's record again if it is old.
@@ -229,8 +229,8 @@ class Admission:
 
     def _taken_identities(self) -> Taken:
         own, logins = self._mirror.follower.identity, self._logins.all().values()
-        signing = {each.identity for each in logins if each.signs}
-        return Taken({own, *(each.identity for each in logins)}, signing)
+        signing = {login.identity for login in logins if login.signs}
+        return Taken({own, *(login.identity for login in logins)}, signing)
 
     async def _by_authorization(self, request: HTTPConnection, headers: list[str]) -> Principal:
         scheme, _, content = headers[0].partition(" ")
@@ -247,7 +247,14 @@ class Admission:
 
     async def _by_application(self, token: str) -> Principal:
         wanted = token_hash(token)  # a hash, so the time of the search tells nothing of a token
-        login = next((it for it in self._all_logins().values() if it.password_hash == wanted), None)
+        login = next(
+            (
+                candidate
+                for candidate in self._all_logins().values()
+                if candidate.password_hash == wanted
+            ),
+            None,
+        )
         if login is None:
             raise LedgerError(Code.LOGIN_REQUIRED, "the token is unknown or was revoked")
         principal = Principal.of(login)

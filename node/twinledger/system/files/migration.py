@@ -61,7 +61,7 @@ class Format[Target]:
     def is_usable(self, version: int) -> bool:
         """Returns whether a store of this version can be used without migrating it."""
         pending = self.migrations[version - self.oldest :]
-        return self.knows(version) and all(each.is_optional for each in pending)
+        return self.knows(version) and all(migration.is_optional for migration in pending)
 
     def migrate(
         self, name: str, version: int, transaction: Callable[[int], AbstractContextManager[Target]]

@@ -44,6 +44,8 @@ def _windows_word(match: re.Match[str]) -> str:
         return f'"{text}"'
     # A typographic apostrophe would end single quotes, and a second call would double it again.
     if re.search(r"[\u2018-\u201b]", text):
-        escaped = re.sub(r'["$`\u201c-\u201e]', lambda it: f"$([char]{ord(it[0])})", text)
+        escaped = re.sub(
+            r'["$`\u201c-\u201e]', lambda character: f"$([char]{ord(character[0])})", text
+        )
         return f'"{escaped}"'
     return "'" + text.replace("'", "''") + "'"

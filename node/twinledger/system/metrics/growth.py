@@ -63,12 +63,12 @@ class GrowthLog:
 
     def note(self, reading: Reading) -> bytes:
         """Adds a reading, and returns the content for `save`."""
-        earlier = [each for each in self._readings if each.time_s < reading.time_s]
+        earlier = [kept for kept in self._readings if kept.time_s < reading.time_s]
         weight = 0.5 ** ((reading.time_s - earlier[-1].time_s) / _HALF_LIFE_S) if earlier else 1
         self._writers = +Counter({name: int(size * weight) for name, size in self._writers.items()})
         self._written_bytes = int(self._written_bytes * weight)
         # One older reading stays, so that the rate spans a time in which the process was down.
-        old = sum(each.time_s <= reading.time_s - _DAY_S for each in earlier)
+        old = sum(kept.time_s <= reading.time_s - _DAY_S for kept in earlier)
         self._readings = [*earlier[max(0, old - 1) :], reading][-_READINGS_MAX:]
         content = {
             "store": self._store,
@@ -92,11 +92,13 @@ class GrowthLog:
         if not self._readings:
             return Growth(writers=writers)
         _, stored, free = self._readings[-1]
-        own, span_s = _rate([(each.time_s, each.stored_bytes) for each in self._readings])
+        own, span_s = _rate([(reading.time_s, reading.stored_bytes) for reading in self._readings])
         days = None
         if own is not None and free is not None:
             # Snapshots, files and other programs fill the same disk.
-            of_disk, _ = _rate([(it.time_s, -(it.free_bytes or 0)) for it in self._readings])
+            of_disk, _ = _rate(
+                [(reading.time_s, -(reading.free_bytes or 0)) for reading in self._readings]
+            )
             days = free / fastest if (fastest := max(own, of_disk or 0)) else None
         return Growth(stored, own, span_s, days, writers)
 
@@ -163,7 +165,7 @@ def _trend(points: _Points) -> float | None:
         trend = max(_slope(points[trough], points[later[-1][1]]), net - deepest / span_s)
     else:  # one side has the rise of a passing file, or the recovery from a dip
         sides = _trend(points[: peak + 1]), _trend(points[trough:])
-        trend = max(min((each for each in sides if each is not None), default=net), net)
+        trend = max(min((side for side in sides if side is not None), default=net), net)
     return min(trend, net + deepest / span_s)
 
 

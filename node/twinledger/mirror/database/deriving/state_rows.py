@@ -85,7 +85,7 @@ def projections_of(key: bytes) -> list[tuple[Projection, Values]]:
     """Returns the projections of a record, each with the leading columns of its rows."""
     prefix = prefix_of(key)
     name = key[len(prefix) :].decode()
-    return [(each, each.key(name)) for each in PROJECTIONS.get(prefix, ())]
+    return [(projection, projection.key(name)) for projection in PROJECTIONS.get(prefix, ())]
 
 
 def rows_of(key: bytes, raw: bytes) -> list[tuple[Table, Values]]:
@@ -123,7 +123,9 @@ def _entry_key(name: str) -> Values:
 def _custody_entry(_key: Values, raw: bytes) -> list[Values]:
     it = custody.CustodyEntry.decode(raw)
     texts = storable(it.note), storable(it.reservation)
-    details = (each or None for each in (*texts, it.seen, it.photo, it.photo_version, it.container))
+    details = (
+        detail or None for detail in (*texts, it.seen, it.photo, it.photo_version, it.container)
+    )
     passage = it.kind.value, it.giver, it.receiver, it.since_us
     return [(*passage, *details, *origin_columns(it.origin))]
 
@@ -169,7 +171,7 @@ def _content(key: Values, raw: bytes) -> list[Values]:
 
 def _holders(key: Values, raw: bytes) -> list[Values]:
     holders = Content.decode(key[0], key[1], raw).holders
-    return [(each.member, each.since, each.asked) for each in holders]
+    return [(holder.member, holder.since, holder.asked) for holder in holders]
 
 
 def _totals_key(name: str) -> Values:
@@ -232,11 +234,11 @@ def _rule_columns(rule: AnyRule) -> Values:
 def _sign_offs(_key: Values, raw: bytes) -> list[Values]:
     return [
         (
-            *(each.path, Permission.ADMINISTER in each.permissions),
-            *(" ".join(to_json(each.permissions)), each.required),
-            *(" ".join(party.text for party in each.parties), each.expires_at_us),
+            *(sign_off.path, Permission.ADMINISTER in sign_off.permissions),
+            *(" ".join(to_json(sign_off.permissions)), sign_off.required),
+            *(" ".join(party.text for party in sign_off.parties), sign_off.expires_at_us),
         )
-        for each in Policy.decode(raw).sign_offs
+        for sign_off in Policy.decode(raw).sign_offs
     ]
 
 
@@ -247,7 +249,7 @@ def _families(key: Values, raw: bytes) -> list[Values]:
 def _model(_key: Values, raw: bytes) -> list[Values]:
     record = ModelRecord.decode(raw)
     model = record.model
-    names = {each.language: each.text for each in model.labels.display_name}
+    names = {label.language: label.text for label in model.labels.display_name}
     name = storable(names.get("en") or next(iter(names.values()), ""))
     definition = json_text(to_json(model))
     return [(name, " ".join(model.extends), definition, *origin_columns(record.origin))]
@@ -339,7 +341,9 @@ def _proposal(key: Values, raw: bytes) -> list[Values]:
     change = to_json(change_value(proposal.change))
     fields = record_to_json(proposal, change=change, plan=proposal.plan)
     if not proposal.basis:  # of protocol 1, so its row stays as earlier releases wrote it
-        fields = {name: each for name, each in fields.items() if name not in ("reason", "basis")}
+        fields = {
+            name: content for name, content in fields.items() if name not in ("reason", "basis")
+        }
     return [
         (
             *(proposal.status.value, change["kind"], proposal.proposer, proposal.height),

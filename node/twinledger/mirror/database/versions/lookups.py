@@ -47,7 +47,7 @@ def covered_ranges(connection: Connection) -> list[range]:
 
 def range_with(connection: Connection, height: int) -> range:
     """Returns the covered range that has a height, or an empty one."""
-    return next((each for each in covered_ranges(connection) if height in each), range(0))
+    return next((heights for heights in covered_ranges(connection) if height in heights), range(0))
 
 
 def gaps(connection: Connection) -> list[range]:
@@ -57,7 +57,10 @@ def gaps(connection: Connection) -> list[range]:
     """
     size = connection.scalar(select(func.coalesce(func.max(blocks.c.height) + 1, 0))) or 0
     covered = covered_ranges(connection)
-    starts, stops = [0, *(it.stop for it in covered)], [*(it.start for it in covered), size]
+    starts, stops = (
+        [0, *(heights.stop for heights in covered)],
+        [*(heights.start for heights in covered), size],
+    )
     return [gap for gap in map(range, starts, stops, strict=False) if gap]
 
 

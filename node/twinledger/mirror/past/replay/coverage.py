@@ -54,7 +54,9 @@ def replay_failure(height: int, problem: str) -> LedgerError:
 
 def spans(connection: Connection) -> list[Span]:
     """Returns the coverage of all stored blocks, ascending."""
-    result = [Span(each[0], each[-1], Coverage.COVERED) for each in covered_ranges(connection)]
+    result = [
+        Span(heights[0], heights[-1], Coverage.COVERED) for heights in covered_ranges(connection)
+    ]
     failures = schema.replay_failures.c
     for gap in gaps(connection):
         stop = first_without_body(connection, gap)

@@ -265,7 +265,7 @@ def _one_of(path: str, name: str, text: str) -> Condition:
     """Reads operands between commas. In brackets, they are never one value of the path `name`."""
     in_brackets = text.startswith("[") and text.endswith("]")
     listed = _LISTED.findall(f"{text[1:-1] if in_brackets else text},")
-    operands = tuple(_operand(name, each.strip()) for each in listed)
+    operands = tuple(_operand(name, operand.strip()) for operand in listed)
     if in_brackets or len(name.rpartition("/")[2]) > names.SEGMENT_LENGTH_MAX:
         return Condition(path, Operator.IN, operands)
     as_path = Condition(name, Operator.EQ, (_operand(name, text),))

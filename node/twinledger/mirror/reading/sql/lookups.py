@@ -81,8 +81,8 @@ class Rows(NamedTuple):
         if is_series(key):
             series = key.removeprefix(SERIES_PREFIX)
             needs = (
-                replace(each, series=series, height=min(each.height, view.height))
-                for each in (need, *more)
+                replace(wanted, series=series, height=min(wanted.height, view.height))
+                for wanted in (need, *more)
             )
             table = sample_values.at_height(view, "logged", needs)
         else:
@@ -211,7 +211,7 @@ class Moment:
         query = rows.of(twin_id, pick(sample))
         if self.time_us is not None:
             query = query.where(sample.c.time_us <= self.time_us)
-        return query.order_by(*(each.desc() for each in rows.order())).limit(1).scalar_subquery()
+        return query.order_by(*(term.desc() for term in rows.order())).limit(1).scalar_subquery()
 
     def covers(self, series: FromClause) -> Sql:
         """Returns the condition that a row of `series` is already as it was at this moment.

@@ -169,9 +169,13 @@ def _custodian_subjects(view: View) -> list[str]:
 
     def look() -> list[str]:
         key = view.reader.identity, view.reader.role
-        subjects = [it for it in subjects_of_custodian(*key) if it not in subjects_of(*key)]
+        subjects = [
+            subject for subject in subjects_of_custodian(*key) if subject not in subjects_of(*key)
+        ]
         tables = schema.rules.c, schema.fleet_rules.c
-        named = (select(it.subject).where(it.subject.in_(subjects)).exists() for it in tables)
+        named = (
+            select(table.subject).where(table.subject.in_(subjects)).exists() for table in tables
+        )
         return subjects if view.scalar(select(or_(*named))) else []
 
     return view.once(_custodian_subjects, look)

@@ -133,12 +133,12 @@ async def record_samples(write: Write, body: tuple[bodies.NewSample, ...]) -> Re
 
 
 def _recording(write: Write, body: tuple[bodies.NewSample, ...]) -> Action:
-    times_us = [time_us_of("time", each.time, each.time_us) for each in body]
+    times_us = [time_us_of("time", sample.time, sample.time_us) for sample in body]
     if not body or (None in times_us and len(body) > 1):
         refuse("", "a list needs at least one sample, and of several each needs its time")
     samples = [
-        (time_ns() // 1000 if time_us is None else time_us, each.value)
-        for time_us, each in zip(times_us, body, strict=True)
+        (time_ns() // 1000 if time_us is None else time_us, sample.value)
+        for time_us, sample in zip(times_us, body, strict=True)
     ]
     by_series = {escape_path(write.request.path_params["path"]): samples}
     return twins.record(

@@ -136,7 +136,7 @@ class Mapping(Section):
         A spelling that the `chosen` mapping has exactly is one that the operator knows.
         """
         groups = [] if self.admits_groups(person) else sorted(person.groups - {chosen.group})
-        group = next((it for it in groups if self._resembles(it, person)), None)
+        group = next((name for name in groups if self._resembles(name, person)), None)
         misses = []
         for key, own, known, sent in (
             ("name", self.name, chosen.name, person.name),
@@ -157,7 +157,9 @@ class Mapping(Section):
 
         A provider may leave out a group's parents, and leave out or add its Windows domain.
         """
-        own, sent = (unicodedata.normalize("NFC", it).casefold() for it in (self.group or "", sent))
+        own, sent = (
+            unicodedata.normalize("NFC", text).casefold() for text in (self.group or "", sent)
+        )
         short = own.rpartition("/" if own.startswith("/") else "\\")[2] or own
         name = rf"((/|[\w.-]{{1,64}}\\)?{re.escape(own.removeprefix('/'))}|{re.escape(short)})"
         mark = r"""[,;|\[\]"'\s]""" if person.groups_are_text else r"""[,;|\[\]"']"""
@@ -218,7 +220,7 @@ class Configuration(Section):
     def _check(self) -> Self:
         if (self.client_secret_file is None) == (self.client_secret_variable is None):
             raise ValueError("give either client_secret_file or client_secret_variable")
-        templates = {(each.stem, each.domain) for each in self.mapping if each.is_template}
+        templates = {(entry.stem, entry.domain) for entry in self.mapping if entry.is_template}
         if self.name_claim == "email" and any(domain is None for _, domain in templates):
             raise ValueError("an identity has no @, so a mapping with {name} needs a domain")
         for first, second in combinations(sorted(stem for stem, _ in templates), 2):
@@ -228,11 +230,15 @@ class Configuration(Section):
                     " identity; begin them differently, like maker/a-{name} and maker/b-{name}"
                 )
         signers: dict[str, str] = {}
-        for each in self.mapping:
-            if each.sign and each.name and signers.setdefault(each.stem, each.name) != each.name:
-                raise ValueError(f"two names sign as {each.identity}; give each an identity")
+        for entry in self.mapping:
+            if (
+                entry.sign
+                and entry.name
+                and signers.setdefault(entry.stem, entry.name) != entry.name
+            ):
+                raise ValueError(f"two names sign as {entry.identity}; give each an identity")
         is_trusted = self.name_claim in _TRUSTED_CLAIMS or self.name_claim_is_unique_and_stable
-        if not is_trusted and any(each.sign for each in self.mapping):
+        if not is_trusted and any(entry.sign for entry in self.mapping):
             raise ValueError(
                 f"two people could have one {self.name_claim!a}, and so sign as one; take sub, or"
                 " if your provider guarantees it, set name_claim_is_unique_and_stable = true"
@@ -247,7 +253,7 @@ class Configuration(Section):
     @property
     def uses_groups(self) -> bool:
         """Whether a mapping depends on a group."""
-        return any(each.group for each in self.mapping)
+        return any(entry.group for entry in self.mapping)
 
     def client_secret(self) -> str:
         """Reads the client's secret, or raises CONFIG_INVALID."""
@@ -273,7 +279,7 @@ class Configuration(Section):
             if not (own_part and _IDENTITY.fullmatch(identity)):
                 raise not_mapped(person.name, f"does not fit into {mapping.identity}")
             if identity in taken.identities or any(
-                each.identity == identity for each in self.mapping
+                entry.identity == identity for entry in self.mapping
             ):
                 raise not_mapped(person.name, f"would be {identity}, which is somebody else's")
         if mapping.sign and identity in taken.signing:
@@ -292,7 +298,7 @@ class Configuration(Section):
 
     def _mapping_of(self, person: Person) -> Mapping:
         """Returns the first that fits. None is passed over in doubt: a later one may give more."""
-        mapping = next((each for each in self.mapping if each.fits(person)), None)
+        mapping = next((entry for entry in self.mapping if entry.fits(person)), None)
         if mapping is None:
             lacks_groups = not person.groups and self.uses_groups
             hint = f", and has no groups in the claim {self.groups_claim!a}" if lacks_groups else ""
@@ -323,7 +329,7 @@ class Configuration(Section):
 
     @cached_property
     def _by_credential(self) -> dict[bytes, Mapping]:
-        return {self._credential_of(each): each for each in self.mapping}
+        return {self._credential_of(entry): entry for entry in self.mapping}
 
     def _credential_of(self, mapping: Mapping) -> bytes:
         claims = (self.name_claim, self.groups_claim, self.groups_required, self.hosted_domains)
@@ -340,7 +346,7 @@ def is_safe_address(address: str, issuer: str) -> bool:
     """Returns whether an address has TLS, or is on this machine as the issuer is."""
     try:
         parts, of_issuer = urlsplit(address), urlsplit(issuer)
-        is_local = all(is_loopback_name(each.hostname or "") for each in (parts, of_issuer))
+        is_local = all(is_loopback_name(address.hostname or "") for address in (parts, of_issuer))
         has_host = bool(parts.hostname) and parts.port != 0
     except ValueError:
         return False
@@ -363,7 +369,7 @@ def check_at_start(path: Path, logins: Iterable[Login]) -> None:
     configuration.client_secret()
     if not configuration.mapping:
         raise LedgerError(Code.CONFIG_INVALID, f"{path} has no [[mapping]], so it admits nobody")
-    signers = {each.identity: each.name for each in configuration.mapping if each.sign}
+    signers = {entry.identity: entry.name for entry in configuration.mapping if entry.sign}
     for login in logins:
         if login.signs and (name := signers.get(login.identity)):
             detail = f"{login.name} signs as {login.identity}, and so does {name!a} in {path}"
