@@ -5,9 +5,9 @@ from pathlib import Path
 
 import click
 
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
-from twinledger.cli.shell.output import print_answer
 from twinledger.core.ledger.errors import LedgerError
 from twinledger.system.files import html_verifier
 
@@ -25,7 +25,7 @@ twinledger verifier --out for-the-insurer.html
     show_default=True,
     help="The file to write. Only an earlier verifier is replaced.",
 )
-def verifier(out: Path) -> None:
+def verifier(out: Path) -> Answer:
     """Writes a web page that checks proof files, for people who do not have this program.
 
     The page is one file, works in a browser without a network, and is the same for every ledger.
@@ -38,7 +38,7 @@ def verifier(out: Path) -> None:
     except LedgerError as error:
         raise click.BadParameter(error.detail, param_hint="--out") from error
     digest = sha256(html_verifier.read()).hexdigest()
-    print_answer(
+    return Answer(
         {"file": str(out), "sha256": digest},
         f"Wrote {out}. Open it in a browser, and give it a proof file and the chain id.\n"
         f"Its SHA-256 is {digest}.",

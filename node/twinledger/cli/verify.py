@@ -14,10 +14,11 @@ import click
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.table import argument
 from twinledger.cli import verify_page
+from twinledger.cli.shell.answers import Answer, for_programs, narrate
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.failures import report, report_json
+from twinledger.cli.shell.failures import report
 from twinledger.cli.shell.options import FILE
-from twinledger.cli.shell.output import explains, print_json, wants_json
+from twinledger.cli.shell.output import explains
 from twinledger.cli.shell.sample_files import SampleFile, SampleSource
 from twinledger.cli.shell.table_options import series_options
 from twinledger.cli.verify_page import InputFile, Inputs
@@ -120,7 +121,7 @@ def verify(
     text: bool,
     drop_repeats: bool,
     mapping: TableMapping,
-) -> None:
+) -> Answer:
     """Checks a proof file and says what it proves.
 
     Needs no network. Exits 0 if the claim is proven, otherwise 1 with an error code. PROVEN means
@@ -156,12 +157,9 @@ def verify(
         html = verify_page.render(proven, inputs, list(_details(proven)), time.time_ns() // 1000)
         with _page_errors(page):
             durable.create(page, html.encode(), 0o600 if proven.claim.series else 0o644)
-    if wants_json():
-        print_json(proven.as_json())
-    else:
-        _print(proven, brief=brief)
-    if not proven.is_complete:
-        click.get_current_context().exit(_EXIT_IN_PART)
+    exit_code = 0 if proven.is_complete else _EXIT_IN_PART
+    lines = _verdict_lines(proven, brief=brief)
+    return Answer(for_programs(proven.as_json), lines, exit_code=exit_code, is_bare=True)
 
 
 def _chain_id(text: str) -> bytes:
@@ -247,7 +245,9 @@ def _agreeing(
                 error.detail += ". Without its exact repeats it agrees: add --drop-repeats"
                 break
         else:
-            if error.code is Code.SAMPLES_DIFFER and any(it.zoneless for it in source.readings()):
+            if error.code is Code.SAMPLES_DIFFER and any(
+                read.zoneless for read in source.readings()
+            ):
                 error.detail += (
                     ". Its times have no zone, and were read as UTC: if they are local, first add"
                     " --zone, such as --zone Europe/Berlin"
@@ -286,11 +286,14 @@ def _remarks(
 
 
 def _options_text(options: dict[str, Any]) -> str:
-    return " ".join(
-        f"--{key.replace('_', '-')}" + ("" if each is True else f" {argument(str(each))}")
-        for key, value in options.items()
-        for each in (value if isinstance(value, tuple) else [value])
-    )
+    words = []
+    for key, given in options.items():
+        option = f"--{key.replace('_', '-')}"
+        values = given if isinstance(given, tuple) else [given]
+        words += [
+            option if value is True else f"{option} {argument(str(value))}" for value in values
+        ]
+    return " ".join(words)
 
 
 @contextmanager
@@ -302,11 +305,8 @@ def _reporting_failure() -> Iterator[None]:
         context = click.get_current_context()
         error = LedgerError(failure.code, legible(failure.detail))  # it may quote the file
         summary = sentences(f"failure[{error.code.name}]")
-        if wants_json():
-            report_json(error, proven=False, summary=summary)
-        else:
-            click.echo(_section("NOT PROVEN", summary) + "\n", err=True)
-            report(error)
+        narrate(_section("NOT PROVEN", summary) + "\n", err=True)
+        report(error, proven=False, summary=summary)
         context.exit(1)
 
 
@@ -335,7 +335,7 @@ def _page_errors(page: Path) -> Iterator[None]:
         raise click.BadParameter(f"{page}: {error.strerror}", param_hint="--html") from error
 
 
-def _print(proven: Proven, *, brief: bool) -> None:
+def _verdict_lines(proven: Proven, *, brief: bool) -> Iterator[str]:
     # A script may read any section, so a file or a pipe always gets them.
     overview, with_more = proven.overview, brief or not sys.stdout.isatty() or explains()
     sections = [_section("PROVEN" if proven.is_complete else "PROVEN IN PART", overview)]
@@ -346,7 +346,7 @@ def _print(proven: Proven, *, brief: bool) -> None:
         sections.append(_section("WHAT THIS DOES NOT PROVE", proven.not_proven))
     if with_more and not brief:
         sections.append(_in_full(proven, overview))
-    click.echo("\n\n".join(sections))
+    yield ("\n\n".join(sections))
 
 
 def _in_full(proven: Proven, overview: tuple[str, ...]) -> str:
@@ -355,7 +355,7 @@ def _in_full(proven: Proven, overview: tuple[str, ...]) -> str:
     if (summary := proven.summary) != overview:
         text = f"{_section('THE STATEMENT IN FULL', summary)}\n\n{text}"
     lines = text.split("\n")
-    if sys.stdout.isatty() and sum(1 + len(each) // 100 for each in lines) > _TERMINAL_LINES_MAX:
+    if sys.stdout.isatty() and sum(1 + len(line) // 100 for line in lines) > _TERMINAL_LINES_MAX:
         advice = "To read them, send the output to a file or a pager, or add --html FILE."
         return _section("DETAILS", [f"{plural(len(lines), 'more line')} are not shown. {advice}"])
     return text

@@ -177,7 +177,7 @@ def _table(rows: Iterable[tuple[str, str]]) -> str:
 
 
 def _list(sentences: Sequence[str]) -> str:
-    items = [f"<li>{_sentence(each)}</li>" for each in sentences]
+    items = [f"<li>{_sentence(sentence)}</li>" for sentence in sentences]
     return "\n".join(["<ul>", *items, "</ul>"]) if items else ""
 
 

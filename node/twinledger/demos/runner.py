@@ -60,8 +60,8 @@ async def _play(
         return ending
 
 
-def print_ending(ending: Ending) -> None:
-    """Prints the figures as a table; those that were checked have a mark."""
+def ending_text(ending: Ending) -> str:
+    """Returns the figures as a table; those that were checked have a mark."""
     table = Table(box=box.SIMPLE, show_header=False)
     table.add_column()
     table.add_column(justify="right", style="bold")
@@ -74,7 +74,10 @@ def print_ending(ending: Ending) -> None:
         elif not figure.holds:
             mark = Text(f"✗ expected {_formatted(figure.expected)}", "bold red")
         table.add_row(Text(figure.name), Text(_formatted(figure.value)), mark, Text(figure.note))
-    Console().print(table)
+    console = Console()
+    with console.capture() as capture:
+        console.print(table)
+    return capture.get().removesuffix("\n")
 
 
 def _formatted(value: float | str) -> str:

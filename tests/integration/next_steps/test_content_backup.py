@@ -48,7 +48,7 @@ def assert_nothing_is_restored_without_data(user: User, node: Path, saved: str) 
 def test_a_lost_disk_is_restored_and_the_erasures_since_are_repeated(
     user: User, start_devnet: Callable[..., Path]
 ):
-    devnet = start_devnet(1, "--protocol", "3")
+    devnet = start_devnet(1)
     node, access, at = devnet / "nodes/utility-1", ("--devnet", devnet), ("--dir", devnet)
     config, own = node / "node.toml", ("--for", "member:utility", *access)
     backup = ("node", "backup", "--node", "utility-1", "saved", *access)
@@ -176,7 +176,7 @@ def test_a_recovery_takes_content_from_both_a_backup_and_the_survivor(
 def test_a_recovery_from_a_survivor_copies_its_content_or_is_refused(
     user: User, start_devnet: Callable[..., Path]
 ):
-    devnet = start_devnet(1, "--protocol", "3")
+    devnet = start_devnet(1)
     old, access = devnet / "nodes/utility-1", ("--devnet", devnet)
     user.type("twin", "create", "pump-7", *access)
     user.type("twin", "set", "pump-7", "price=4217", "--for", "member:utility", *access)

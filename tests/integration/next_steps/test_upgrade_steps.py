@@ -20,7 +20,8 @@ RULE = 'rule hot for twin "pump-7" when heat > 90 then raise overheated\n'
 @pytest.fixture
 def access(start_devnet: Callable[..., Path]) -> tuple[object, ...]:
     """Two nodes that could execute protocol 2, on a ledger that is still under protocol 1."""
-    return ("--devnet", start_devnet(2, "--protocol", "1"))
+    create(DEVNET, 2, protocol=1)
+    return ("--devnet", start_devnet(2))
 
 
 def answer(user: User, *words: object):
@@ -44,7 +45,7 @@ def test_an_idle_ledger_is_upgraded_by_following_the_advice_and_a_delegate_then_
     refused = user.fail("PROTOCOL_TOO_OLD", *ADD_DELEGATE, *access)
     assert "vote" not in refused
     assert "Protocol 2 is in force." in user.follow(Step.ACTIVATE_PROTOCOL, refused)
-    assert f"in block {begins}" in user.type(*ADD_DELEGATE, *access)
+    assert f"in block {begins + 1}" in user.type(*ADD_DELEGATE, *access)
 
     dana, propose = (*access, "--as", "maintenance/dana"), ("consortium", "propose", "rules")
     user.type(*propose, "max_authors=9", "--reason", 'audit\x1b[2J\n"Warning"', *access)
@@ -131,6 +132,11 @@ def test_a_ledger_whose_nodes_are_not_ready_is_not_stopped_and_a_devnet_is_upgra
     assert answer(user, "devnet", "down", "--dir", devnet)["stopped"]
     user.fail("cannot return to 1", *back)
     assert not answer(user, "devnet", "down", "--dir", devnet)["stopped"]
+
+
+def test_a_new_devnet_is_refused_an_old_protocol(user: User):
+    user.fail("omit --protocol", "devnet", "up", "--protocol", 2, "--dir", DEVNET, "--detach")
+    assert not Path(DEVNET).exists()
 
 
 def test_a_devnet_of_protocol_2_gets_protocol_3_by_the_advice(

@@ -14,6 +14,7 @@ from twinledger.client import Identity, Permission, RuleLacksRight, SyncLedger, 
 from twinledger.client import operations as ops
 from twinledger.client.plans.time_checks import TimeChecks
 from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout
 from twinledger.system.warning import LedgerWarning
 
@@ -31,9 +32,10 @@ class World(NamedTuple):
 @pytest.fixture(scope="module")
 def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
     folder = tmp_path_factory.mktemp("warnings") / "D"
+    create(folder, 2, protocol=1)
     with ExitStack() as stack:
         stack.callback(User().type, "devnet", "down", "--dir", folder)
-        User().type("devnet", "up", "--nodes", 2, "--dir", folder, "--detach", "--protocol", 1)
+        User().type("devnet", "up", "--dir", folder, "--detach")
         layout = Layout.load(folder)
         both = [layout.identity(f"{each}/admin") for each in ("utility", "maintenance")]
         ledgers = [connect_sync(profile=layout.profile, identity=each) for each in both]

@@ -13,7 +13,7 @@ from tests.support.cli.pages import DOCS, blocks_of, terminal_in
 from tests.support.mirror.browser import LAPTOP, launched, visit, watched
 from tests.support.nodes.accounts import WITHIN_S
 from twinledger.demos import STORIES
-from twinledger.demos.runner import load_story, played, print_ending
+from twinledger.demos.runner import ending_text, load_story, played
 from twinledger.devnet.control import Devnet
 
 HEIGHTS: dict[str, int] = {
@@ -61,7 +61,7 @@ def photograph_story(name: str, folder: Path) -> None:
     """Plays a story, prints its figures, and saves its view."""
     story = load_story(name)
     with played(story, folder, short=False, quiet=False, explore=True) as (devnet, ending):
-        print_ending(ending)
+        print(ending_text(ending))
         for picture, view in ({name: ending.view} | MORE_VIEWS.get(name, {})).items():
             height = HEIGHTS.get(picture, LAPTOP["height"])
             photograph(devnet.mirror.link(view), Path(f"docs/stories/{picture}.png"), height)

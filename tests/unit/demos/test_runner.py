@@ -9,7 +9,7 @@ from click.testing import CliRunner
 
 from twinledger import demos
 from twinledger.cli.local.demo import demo
-from twinledger.demos.runner import ending_json, print_ending
+from twinledger.demos.runner import ending_json, ending_text
 from twinledger.demos.stage import Ending, Figure
 
 GOOD = [Figure("readings", 20_952, 20_952, "[of all]"), Figure("pause", 0.5, note="seconds")]
@@ -28,9 +28,9 @@ def test_every_figure_that_differs_is_named_even_if_zero_was_expected() -> None:
     assert summary["failures"] == ["lost: 1 instead of 0", "equal: False instead of True"]
 
 
-def test_the_table_marks_only_what_was_checked(capsys: pytest.CaptureFixture[str]) -> None:
-    print_ending(Ending([*GOOD, Figure("lost", 1, 0)]))
-    rows = [" ".join(line.split()) for line in capsys.readouterr().out.strip().splitlines()]
+def test_the_table_marks_only_what_was_checked() -> None:
+    text = ending_text(Ending([*GOOD, Figure("lost", 1, 0)]))
+    rows = [" ".join(line.split()) for line in text.strip().splitlines()]
     assert rows == ["readings 20,952 ✓ [of all]", "pause 0.5 seconds", "lost 1 ✗ expected 0"]
 
 

@@ -1,32 +1,27 @@
 """`twinledger consortium recover`: a new epoch, after a quorum was lost for good."""
 
-from dataclasses import replace
+from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
-from twinledger.cli.nodes.backup import doubt_warnings, require_content_choice, restored_text
+from twinledger.cli.nodes.backup import content_json, require_content_choice, restored_text
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY, FILE, listen_options
 from twinledger.cli.shell.output import (
-    print_answer,
-    print_fields,
-    print_json,
-    print_table,
-    print_warnings,
-    wants_json,
-    warnings_json,
+    fields_text,
+    table_text,
 )
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity
-from twinledger.client.internal.governing import node_faults
 from twinledger.core.consortium.recovery.file import RecoveryFile
 from twinledger.core.consortium.recovery.judging import double_signers
 from twinledger.core.consortium.recovery.statement import SignedStatement, StatedHead
-from twinledger.core.inputs.findings import Finding, findings
+from twinledger.core.inputs.findings import findings
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.json_form import record_to_json
@@ -35,6 +30,7 @@ from twinledger.core.proofs.verify import at_fork
 from twinledger.core.proofs.wording.phrases import plural
 from twinledger.server.maintenance.joining import read_join_file
 from twinledger.server.maintenance.recovery_files import (
+    address_warnings,
     profile_of,
     read_recovery,
     signatures_missing,
@@ -88,7 +84,7 @@ twinledger consortium recover statement --config utility-1/node.toml --out utili
     type=FILE,
     help="Sign with this key file of an admin of its member, not with the node's own key.",
 )
-def statement(config: Path | None, data: Path | None, out: Path, key: Path | None) -> None:
+def statement(config: Path | None, data: Path | None, out: Path, key: Path | None) -> Answer:
     """Writes a signed statement of how much of the ledger a surviving node or a backup has."""
     from twinledger.server.configuration import load
     from twinledger.server.maintenance.recovery import make_statement
@@ -105,11 +101,8 @@ def statement(config: Path | None, data: Path | None, out: Path, key: Path | Non
     with storage_errors():
         signed = make_statement(folder, signer)
     write_new_file(out, signed.raw)
-    if wants_json():
-        print_json(statement_json(signed))
-    else:
-        print_statement(signed)
-        click.echo(f"Wrote {out}. Hand it to whoever drafts the recovery.")
+    lines = [_statement_text(signed), f"Wrote {out}. Hand it to whoever drafts the recovery."]
+    return Answer(statement_json(signed), lines, is_bare=True)
 
 
 @recover.command(
@@ -144,7 +137,7 @@ def draft_file(
     data: Path | None,
     statements: tuple[Path, ...],
     joins: tuple[Path, ...],
-) -> None:
+) -> Answer:
     """Drafts the recovery file, from the surviving node or backup with the newest signed ledger.
 
     Give every survivor's statement, and the join file of every member that brings a fresh node
@@ -153,18 +146,18 @@ def draft_file(
     from twinledger.server.maintenance.recovery import make_draft
 
     folder = _survivor_folder(config, data)
-    signed = [load_statement(each) for each in statements]
+    signed = [load_statement(path) for path in statements]
     with storage_errors():
-        recovery = make_draft(folder, signed, [read_join_file(each) for each in joins])
+        recovery = make_draft(folder, signed, [read_join_file(path) for path in joins])
     write_new_file(file, recovery.raw)
-    _print(recovery)
+    return _recovery_answer(recovery)
 
 
 @recover.command(example="twinledger consortium recover sign recovery.json --key utility.admin.key")
 @click.argument("file", type=FILE)
 @click.option("--key", type=FILE, required=True, help="The key file of an admin.")
 @click.option("--data", type=DIRECTORY, help="A survivor's data folder, or a backup.")
-def sign(file: Path, key: Path, data: Path | None) -> None:
+def sign(file: Path, key: Path, data: Path | None) -> Answer:
     """Signs a recovery for a member. Read it first with `show`.
 
     Give a survivor's data folder if you have one: a recovery that reuses a node id or a key is
@@ -181,17 +174,17 @@ def sign(file: Path, key: Path, data: Path | None) -> None:
 
         with storage_errors():
             check_unused(recovery, data)
-        warn(findings("RECOVERY_DOUBTFUL", doubt_warnings(data)))
+        _warn_if_doubtful(data)
     signed = with_signature(recovery, Identity.load(key, ask_passphrase))
     replace_file(file, signed.raw)
-    _print(signed)
+    return _recovery_answer(signed)
 
 
 @recover.command(example="twinledger consortium recover show recovery.json")
 @click.argument("file", type=FILE)
-def show(file: Path) -> None:
+def show(file: Path) -> Answer:
     """Shows a recovery file in full, after checking its parts."""
-    _print(read_recovery(file))
+    return _recovery_answer(read_recovery(file))
 
 
 @recover.command(
@@ -222,7 +215,7 @@ def apply(
     no_content: bool,
     listen_client: str | None,
     listen_peer: str | None,
-) -> None:
+) -> Answer:
     """Prepares a member's fresh node to run the restarted ledger.
 
     With a surviving node's data folder, the ledger is copied from it up to the point of the
@@ -232,54 +225,45 @@ def apply(
     Private values, files and series are copied from your member's old node or backup. If your
     member may hold some and the command finds none, it makes nothing.
     """
-    from twinledger.server.configuration import load
-    from twinledger.server.maintenance.content_backup import restore_content, unlock_content
-    from twinledger.server.maintenance.recovery import content_source, make_folder
+    from twinledger.server.maintenance.recovery import apply_recovery
 
     require_content_choice(data, content, no_content, f"--content {data}")
     recovery = read_recovery(file)
     with storage_errors():
-        source = content_source(content) if content else None
-        backup = unlock_content(source, ask_passphrase) if source and source.is_dir() else None
-        fresh = make_folder(
+        fresh = apply_recovery(
             recovery,
             folder,
             genesis,
             data,
             (listen_client, listen_peer),
-            old_config=None if backup else source,
-            backup=source if backup else None,
+            content=content,
             no_content=no_content,
+            ask=ask_passphrase,
         )
-        restored_items = restore_content(backup, load(fresh.config)) if backup else None
-    _print_applied(fresh, folder, restored_items)
+    counts = [count for count in (fresh.copied_items, fresh.restored_items) if count is not None]
+    record = {"config": fresh.config, "node_id": fresh.node_id, "log_height": fresh.height}
+    record |= content_json(sum(counts) if counts else None)
+    return Answer(record, _applied_lines(fresh, folder), [_REPEAT_ERASURES])
 
 
-def _print_applied(fresh: "FreshNode", folder: Path, restored_items: int | None) -> None:
-    if wants_json():
-        made = {"config": fresh.config, "node_id": fresh.node_id, "log_height": fresh.height}
-        counts = [count for count in (fresh.copied_items, restored_items) if count is not None]
-        content = {"content_items": sum(counts)} if counts else {}
-        print_json(made | content | warnings_json([_REPEAT_ERASURES]))
-        return
-    print_warnings([_REPEAT_ERASURES])
-    click.echo(f"Made {folder}: its log ends at height {fresh.height}.")
+def _applied_lines(fresh: "FreshNode", folder: Path) -> Iterator[str]:
+    yield f"Made {folder}: its log ends at height {fresh.height}."
     if fresh.copied_items:
-        click.echo(_CONTENT_COPIED.format(items=plural(fresh.copied_items, "item")))
-    if restored_items is not None:
-        click.echo(restored_text(restored_items))
-    click.echo(f"Next: {next_command(Step.RUN_NODE, node_toml=fresh.config)}")
+        yield _CONTENT_COPIED.format(items=plural(fresh.copied_items, "item"))
+    if fresh.restored_items is not None:
+        yield restored_text(fresh.restored_items)
+    yield f"Next: {next_command(Step.RUN_NODE, node_toml=fresh.config)}"
 
 
 @recover.command(example="twinledger consortium recover profile recovery.json --out profile.toml")
 @click.argument("file", type=FILE)
 @click.option("--out", type=FILE, required=True, help="Where to write the profile.")
 @click.option("--key", type=FILE, help="Your key file; whoever uses the profile signs with it.")
-def profile(file: Path, out: Path, key: Path | None) -> None:
+def profile(file: Path, out: Path, key: Path | None) -> Answer:
     """Writes a profile with which commands and programs connect to the fresh nodes."""
     recovery = read_recovery(file)
     write_new_file(out, profile_of(recovery, key).to_toml().encode())
-    print_answer(
+    return Answer(
         {"profile": out, "chain_id": recovery.chain_id, "epoch": recovery.epoch},
         f"Wrote {out}, for epoch {recovery.epoch} of chain {recovery.chain_id.hex()}.",
     )
@@ -288,13 +272,13 @@ def profile(file: Path, out: Path, key: Path | None) -> None:
 @recover.command(example="twinledger consortium recover compare recovery.json other.json")
 @click.argument("file", type=FILE)
 @click.argument("other", type=FILE)
-def compare(file: Path, other: Path) -> None:
+def compare(file: Path, other: Path) -> Answer:
     """Names the members that signed two rival recoveries; exits 1 if there are any."""
     one, two = read_recovery(file), read_recovery(other)
     both = double_signers((one, at_fork(one).consortium), (two, at_fork(two).consortium))
     if both:
         raise LedgerError(Code.RECOVERY_TWICE, ", ".join(both))
-    print_answer({"signed_both": []}, "No member signed both.")
+    return Answer({"signed_both": []}, "No member signed both.")
 
 
 def _survivor_folder(config: Path | None, data: Path | None) -> Path:
@@ -303,21 +287,21 @@ def _survivor_folder(config: Path | None, data: Path | None) -> Path:
     if config is not None and data is None:
         return load(config).node.data_dir
     if data is not None and config is None:
-        warn(findings("RECOVERY_DOUBTFUL", doubt_warnings(data)))
+        _warn_if_doubtful(data)
         return data
     raise click.UsageError("name a surviving node with --config, or a backup with --data")
 
 
-def _print(recovery: RecoveryFile) -> None:
-    left, before = signatures_missing(recovery), at_fork(recovery).consortium
-    after = replace(before, members=tuple(join.member for join in recovery.members))
-    advice = "Make that join file anew, and draft again before anybody signs."
-    for fault in node_faults(before, after):
-        warn([Finding("NODE_ADDRESS", f"A node would be unreachable: {fault}. {advice}")])
-    if wants_json():
-        print_json(recovery_json(recovery, left))
-    else:
-        print_recovery(recovery, left)
+def _warn_if_doubtful(data: Path) -> None:
+    from twinledger.server.maintenance.node_backup import doubt_warnings
+
+    warn(findings("RECOVERY_DOUBTFUL", doubt_warnings(data)))
+
+
+def _recovery_answer(recovery: RecoveryFile) -> Answer:
+    left = signatures_missing(recovery)
+    warn(address_warnings(recovery))
+    return Answer(recovery_json(recovery, left), _recovery_lines(recovery, left), is_bare=True)
 
 
 def statement_json(signed: SignedStatement) -> Any:
@@ -325,10 +309,9 @@ def statement_json(signed: SignedStatement) -> Any:
     return record_to_json(signed.statement, signed_by=[line.name for line in signed.file.lines])
 
 
-def print_statement(signed: SignedStatement) -> None:
-    """Prints a statement for a person."""
+def _statement_text(signed: SignedStatement) -> str:
     stated = signed.statement
-    print_fields(
+    return fields_text(
         [
             ("node", f"{stated.node_id} of {stated.member}"),
             ("chain id", stated.chain_id.hex()),
@@ -350,7 +333,7 @@ def recovery_json(recovery: RecoveryFile, left: int) -> dict[str, Any]:
         "epoch": recovery.epoch,
         "fork": {"height": recovery.fork.height, "root": recovery.fork.root},
         "may_be_lost": {"first": lost[0], "last": lost[-1]} if lost else None,
-        "statements": [statement_json(each) for each in recovery.statements],
+        "statements": [statement_json(signed) for signed in recovery.statements],
         "nodes": [
             {
                 "member": join.member.name,
@@ -366,13 +349,12 @@ def recovery_json(recovery: RecoveryFile, left: int) -> dict[str, Any]:
     }
 
 
-def print_recovery(recovery: RecoveryFile, left: int) -> None:
-    """Prints a recovery file for a person."""
+def _recovery_lines(recovery: RecoveryFile, left: int) -> Iterator[str]:
     lost, fork = recovery.may_be_lost, recovery.fork.height
     # A backup, or a survivor that was behind, knows nothing of the blocks that followed.
     known = f"heights {lost[0]} to {lost[-1]}, and any" if lost else "any"
     missing = plural(left, "member") if left > 0 else "nobody: it is complete"
-    print_fields(
+    yield fields_text(
         [
             ("recovery id", recovery.id.hex()),
             ("chain id", recovery.chain_id.hex()),
@@ -383,8 +365,8 @@ def print_recovery(recovery: RecoveryFile, left: int) -> None:
             ("must still sign", missing),
         ]
     )
-    click.echo()
-    print_table(
+    yield ""
+    yield table_text(
         ("SURVIVOR", "MEMBER", "LOG", "COMMITTED", "SIGNED", "CERTIFIED"),
         [
             (
@@ -395,11 +377,11 @@ def print_recovery(recovery: RecoveryFile, left: int) -> None:
                 _height(stated.signed),
                 _height(stated.certified),
             )
-            for stated in (each.statement for each in recovery.statements)
+            for stated in (signed.statement for signed in recovery.statements)
         ],
     )
-    click.echo()
-    print_table(
+    yield ""
+    yield table_text(
         ("MEMBER", "FRESH NODE", "PEER ADDRESS", "CLIENT ADDRESS"),
         [
             (join.member.name, node.node_id, node.peer_address, node.client_address)

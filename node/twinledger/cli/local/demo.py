@@ -14,14 +14,12 @@ from pathlib import Path
 import click
 
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer, can_prompt, show
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import DIRECTORY
 from twinledger.cli.shell.output import (
-    print_json,
-    print_json_line,
-    print_table,
     print_warnings,
-    wants_json,
+    table_text,
 )
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.demos import STORIES
@@ -47,26 +45,26 @@ twinledger demo water --dir water-demo
     default=None,
     help="End in the web explorer, and run until Ctrl-C. [default: on a terminal]",
 )
-def demo(story: str | None, short: bool, folder: Path | None, explore: bool | None) -> None:
+def demo(
+    story: str | None, short: bool, folder: Path | None, explore: bool | None
+) -> Answer | None:
     """Plays a story on real or published data; without a name it lists the stories.
 
     It starts one node for each company of the story on this machine. At the end it prints figures
     that it has counted on the ledger, and exits 0 only if each is what the input says it must be.
     """
     if story is None:
-        if wants_json():
-            print_json([{"name": name, "summary": line} for name, line in STORIES.items()])
-        else:
-            print_table(["story", "what happens"], list(STORIES.items()))
-        return
+        stories = [{"name": name, "summary": line} for name, line in STORIES.items()]
+        return Answer(stories, table_text(["story", "what happens"], STORIES.items()))
     if explore is None:
-        explore = sys.stdin.isatty() and sys.stdout.isatty() and not wants_json()
+        explore = sys.stdin.isatty() and sys.stdout.isatty() and can_prompt()
     with _interrupted_when_told_to_end():
         failures = _play(story, folder, short=short, explore=explore)
     for failure in failures:
         click.echo(f"The story failed: {failure}.", err=True)
     if failures:
         click.get_current_context().exit(1)
+    return None  # the ending was shown while the nodes still ran
 
 
 @contextmanager
@@ -92,21 +90,16 @@ def _interrupted_when_told_to_end() -> Iterator[None]:
 
 def _play(name: str, kept: Path | None, *, short: bool, explore: bool) -> list[str]:
     """Plays a story and returns its failures. The data of one that failed is always kept."""
-    from twinledger.demos.runner import ending_json, load_story, played, print_ending
+    from twinledger.demos.runner import ending_json, ending_text, load_story, played
 
     story = load_story(name)
     story.check_programs()
     folder = kept or Path(tempfile.mkdtemp(prefix=f"twinledger-{name}-"))
     keep = True
     try:
-        with played(story, folder, short=short, quiet=wants_json(), explore=explore) as (
-            devnet,
-            ending,
-        ):
-            if wants_json():
-                print_json_line(ending_json(ending))
-            else:
-                print_ending(ending)
+        playing = played(story, folder, short=short, quiet=not can_prompt(), explore=explore)
+        with playing as (devnet, ending):
+            show(Answer(ending_json(ending), ending_text(ending), is_bare=True), one_line=True)
             if explore and not ending.failures:
                 if story.has_private_series:
                     print_warnings(_lacks_of_explorer())

@@ -12,18 +12,14 @@ from rich.live import Live
 from rich.text import Text
 
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer, can_prompt, narrate, show
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import DIRECTORY, rare_option
 from twinledger.cli.shell.output import (
-    print_answer,
-    print_json,
-    print_warnings,
     spinner,
     table_text,
-    wants_json,
-    warnings_json,
 )
-from twinledger.core.consortium.governance.protocol import NEWEST_VERSION
+from twinledger.core.consortium.governance.protocol import GENESIS_PROTOCOL, NEWEST_VERSION
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.errors import LedgerError
 from twinledger.devnet.control import Devnet, DownReport, running_devnets, take_down
@@ -124,11 +120,9 @@ twinledger devnet up --members maker,operator,insurer --dir D --detach
 @click.option(
     "--protocol",
     type=click.IntRange(1, NEWEST_VERSION),
-    help="The protocol version; 1 is that of release 1.0.0, and 2 that of 1.1.0."
-    " An existing devnet is upgraded to it for good."
-    f" [default for a new devnet: {NEWEST_VERSION}]",
+    help="Upgrade an existing devnet to this protocol version, for good. A new devnet has"
+    f" protocol {NEWEST_VERSION}.",
 )
-@click.option("--preview", is_flag=True, hidden=True, help="The same as --protocol 2.")
 def up(
     *,
     nodes: int | None,
@@ -138,7 +132,6 @@ def up(
     insecure: bool,
     mirror: bool,
     protocol: int | None,
-    preview: bool,
 ) -> None:
     """Creates a trial ledger, or starts it again, and waits until it is ready.
 
@@ -149,10 +142,11 @@ def up(
     With TWINLEDGER_DEVNET_OPEN=1 the mirror demands no login from any user of this machine.
     """
     fresh = not (folder / FILE_NAME).exists()
-    wanted = protocol or (2 if preview else None)
-    net = _open_or_create(folder, nodes, members, insecure, wanted or NEWEST_VERSION)
+    if fresh and protocol not in (None, NEWEST_VERSION):
+        raise click.UsageError(f"a new devnet has protocol {NEWEST_VERSION}: omit --protocol")
+    net = _open_or_create(folder, nodes, members, insecure)
     warnings = list[str]()
-    was_down = all(net.process(each).pid is None for each in net.layout.nodes)
+    was_down = all(net.process(node).pid is None for node in net.layout.nodes)
     try:
         with spinner(f"Starting {len(net.layout.nodes)} nodes and waiting for a leader ..."):
             net, views = net.follow(asyncio.run(net.up()))
@@ -160,28 +154,26 @@ def up(
             net.stop_retired()
         if not fresh:
             _refresh(net.layout, views)
-        if wanted and not fresh and _needs_upgrade(views, wanted):
-            had_mirror = net.mirror.find() is not None
+        if protocol and not fresh and _needs_upgrade(views, protocol):
+            mirror |= net.mirror.find() is not None  # the upgrade stops a mirror that runs
             with spinner("Voting for the protocol ..."):
-                warnings = asyncio.run(net.upgrade_protocol(views, wanted))
+                warnings = asyncio.run(net.upgrade_protocol(views, protocol))
                 net, views = asyncio.run(net.look())
-            mirror |= had_mirror
         if mirror:
             _start_mirror(net)
     except KeyboardInterrupt:
-        _print_stopped(take_down(folder))
+        _interrupt(folder)
         raise
     except click.UsageError:  # only running nodes can say which protocol is in force
         if was_down:
             take_down(folder)
         raise
     # Print the table once to a pipe or file, where a live table would write control characters.
-    live = not detach and not wants_json() and sys.stdout.isatty()
-    if not live:
-        _print(net, views, warnings)
+    live = not detach and can_prompt() and sys.stdout.isatty()
+    if live:  # the link stands above the live table, which would cut a long line off
+        show(Answer(None, _explorer_lines(net), warnings))
     else:
-        _print_explorer(net)  # above the live table, which would cut a long line off
-        print_warnings(warnings)
+        show(_status_answer(net, views, warnings))
     if not detach:
         _show_until_interrupted(net.layout.path, live=live)
 
@@ -189,11 +181,13 @@ def up(
 def _needs_upgrade(views: list[NodeView], wanted: int) -> bool:
     """Returns whether a running devnet has an older protocol, and refuses one with a newer."""
     state = newest_state(views)
-    in_force = state.protocol_in_force if state else 1
-    if in_force > wanted:
+    protocol = (state.protocol if state else None) or GENESIS_PROTOCOL
+    next_height = state.height + 1 if state else 1
+    if protocol.has(wanted + 1, next_height):
+        in_force = protocol.at(next_height)
         detail = f"the devnet has protocol {in_force}, and cannot return to {wanted}"
         raise click.UsageError(f"{detail}: omit --protocol, or choose another folder")
-    return in_force < wanted
+    return not protocol.has(wanted, next_height)
 
 
 def _start_mirror(net: Devnet) -> None:
@@ -205,23 +199,21 @@ def _start_mirror(net: Devnet) -> None:
         click.echo(f"The nodes run, but there is no explorer: {error.detail}", err=True)
 
 
-def _open_or_create(
-    folder: Path, nodes: int | None, members: list[str], insecure: bool, protocol: int
-) -> Devnet:
+def _open_or_create(folder: Path, nodes: int | None, members: list[str], insecure: bool) -> Devnet:
     if members and nodes not in (None, len(members)):
         detail = f"each member has one node, and --members names {len(members)}: omit --nodes"
         raise click.UsageError(detail)
     if not (folder / FILE_NAME).exists():
         count = nodes or _DEFAULT_NODES
-        return Devnet(create(folder, count, members=members, insecure=insecure, protocol=protocol))
+        return Devnet(create(folder, count, members=members, insecure=insecure))
     net = Devnet.open(folder)
     if insecure and not net.layout.profile.insecure:
         raise click.UsageError(f"{folder} holds a devnet that encrypts")
     # Accept the command that created it, whoever has joined or left since.
-    founders = [each for each in (*net.layout.nodes, *net.layout.retired) if each.seen_height == 0]
+    founders = [node for node in (*net.layout.nodes, *net.layout.retired) if node.seen_height == 0]
     if nodes not in (None, len(founders), len(net.layout.nodes)):
         raise click.UsageError(f"{folder} holds a devnet of {len(net.layout.nodes)} nodes")
-    if members and not _has_members(net.layout, {each.member for each in founders}, members):
+    if members and not _has_members(net.layout, {node.member for node in founders}, members):
         raise click.UsageError(
             f"{folder} holds a devnet of {','.join(net.layout.members)}: omit --members, or choose"
             " another folder"
@@ -241,21 +233,26 @@ def _show_until_interrupted(folder: Path, *, live: bool) -> None:
     except KeyboardInterrupt:
         click.echo("Stopping ...", err=True)
     finally:
-        _print_stopped(take_down(folder))
+        _interrupt(folder)
+
+
+def _interrupt(folder: Path) -> None:
+    """Takes a devnet down after Ctrl-C, and says so even with --json."""
+    click.echo("\n".join(_stopped_lines(take_down(folder))), err=True)
 
 
 @devnet.command(example="twinledger devnet status --dir D --json")
 @_DIR
-def status(folder: Path) -> None:
+def status(folder: Path) -> Answer:
     """Shows the status of every node, and the link to the explorer."""
     net, views = _up_to_date(folder)
-    _print(net, views)
+    return _status_answer(net, views)
 
 
 @devnet.command(example="twinledger devnet add plant --dir D")
 @click.argument("node_folder", type=DIRECTORY)
 @_DIR
-def add(node_folder: Path, folder: Path) -> None:
+def add(node_folder: Path, folder: Path) -> Answer:
     """Makes a node that `node init` made part of the devnet, and starts it.
 
     For the node of a member that joined, or one that replaces another. A node that already runs
@@ -266,13 +263,13 @@ def add(node_folder: Path, folder: Path) -> None:
     if net.process(node).pid is None:
         with spinner(f"Starting {node.name} ..."):
             asyncio.run(net.restart(node.name))
-    print_answer({"added": node.name}, f"{node.name} runs as part of the devnet.")
+    return Answer({"added": node.name}, f"{node.name} runs as part of the devnet.")
 
 
 @devnet.command(example="twinledger devnet kill leader --dir D")
 @click.argument("name", metavar="NODE|leader")
 @_DIR
-def kill(name: str, folder: Path) -> None:
+def kill(name: str, folder: Path) -> Answer:
     """Ends a node at once, as a crash would.
 
     Name the node, or say `leader` for the one that currently puts changes in order.
@@ -280,13 +277,10 @@ def kill(name: str, folder: Path) -> None:
     update_folder(folder)  # a node that was started by hand is found only while it runs
     net = Devnet.open(folder)
     node = asyncio.run(net.kill(name))
-    if wants_json():
-        print_json({"killed": node.name})
-    elif node in net.layout.retired:
-        click.echo(f"Killed {node.name}, which is retired.")
-    else:
-        restart = next_command(Step.RESTART_DEVNET_NODE, node=node.name)
-        click.echo(f"Killed {node.name}. Next: {restart}")
+    if node in net.layout.retired:
+        return Answer({"killed": node.name}, f"Killed {node.name}, which is retired.")
+    restart = next_command(Step.RESTART_DEVNET_NODE, node=node.name)
+    return Answer({"killed": node.name}, f"Killed {node.name}. Next: {restart}")
 
 
 @devnet.command(
@@ -300,7 +294,7 @@ twinledger devnet restart --rolling --dir D
     "--rolling", is_flag=True, help="All nodes, one by one, each after it has finished its work."
 )
 @_DIR
-def restart(name: str | None, rolling: bool, folder: Path) -> None:
+def restart(name: str | None, rolling: bool, folder: Path) -> Answer:
     """Starts a node again on the same ports; stops it first if it is running.
 
     With --rolling no client's request fails: see `node drain`. It stops at the first node that does
@@ -315,39 +309,36 @@ def restart(name: str | None, rolling: bool, folder: Path) -> None:
         else:
             restarted = [node.name for node in asyncio.run(net.rolling_restart())]
         _up_to_date(folder)
-    print_answer({"restarted": restarted}, f"Restarted {', '.join(restarted)}.")
+    return Answer({"restarted": restarted}, f"Restarted {', '.join(restarted)}.")
 
 
 @devnet.command(example="twinledger devnet down --dir D")
 @_DIR
-def down(folder: Path) -> None:
+def down(folder: Path) -> Answer:
     """Stops every node and the mirror; their data stays for the next `devnet up`."""
     try:
         report = take_down(folder)
     except LedgerError:
-        if not wants_json():
-            _print_other_devnets()
+        narrate(_other_devnets(), err=True)
         raise
-    if wants_json():
-        print_json({"stopped": report.stopped, "killed": report.killed})
-    else:
-        _print_stopped(report)
+    record = {"stopped": report.stopped, "killed": report.killed}
+    return Answer(record, remarks=_stopped_lines(report))
 
 
-def _print_other_devnets() -> None:
+def _other_devnets() -> Iterator[str]:
     """Names the devnets that run, for a user who meant one of those."""
     for other in running_devnets():
-        click.echo(f"A devnet runs in {other}.", err=True)
+        yield f"A devnet runs in {other}."
 
 
-def _print_stopped(report: DownReport) -> None:
+def _stopped_lines(report: DownReport) -> Iterator[str]:
     if not report.stopped:
-        click.echo("Stopped nothing: no node of this devnet was running.", err=True)
-        _print_other_devnets()
+        yield "Stopped nothing: no node of this devnet was running."
+        yield from _other_devnets()
         return
-    click.echo(f"Stopped {', '.join(report.stopped)}.", err=True)
+    yield f"Stopped {', '.join(report.stopped)}."
     for name in report.killed:
-        click.echo(f"{name} did not stop when asked and was killed (SIGKILL).", err=True)
+        yield f"{name} did not stop when asked and was killed (SIGKILL)."
 
 
 def _up_to_date(folder: Path) -> tuple[Devnet, list[NodeView]]:
@@ -368,16 +359,10 @@ def _refresh(layout: Layout, views: list[NodeView]) -> None:
         click.echo(f"profile.toml stays as it was: {error.message}", err=True)
 
 
-def _print(net: Devnet, views: list[NodeView], warnings: Sequence[str] = ()) -> None:
-    if wants_json():
-        more = {"mirror": net.mirror.url(), "explorer": _explorer_link(net)}
-        print_json(to_json(net.layout, views) | more | warnings_json(warnings))
-        return
-    click.echo(_status_text(net, views))
-    _print_explorer(net)
-    print_warnings(warnings)
-    for note in _notes(views):
-        click.echo(note, err=True)
+def _status_answer(net: Devnet, views: list[NodeView], warnings: Sequence[str] = ()) -> Answer:
+    links = {"mirror": net.mirror.url(), "explorer": _explorer_link(net)}
+    lines = [_status_text(net, views), *_explorer_lines(net)]
+    return Answer(to_json(net.layout, views) | links, lines, warnings, remarks=_notes(views))
 
 
 def _status_text(net: Devnet, views: list[NodeView]) -> str:
@@ -394,9 +379,10 @@ def _explorer_link(net: Devnet) -> str | None:
     return url if url is None or net.mirror.is_open() else net.mirror.link()
 
 
-def _print_explorer(net: Devnet) -> None:
+def _explorer_lines(net: Devnet) -> Iterator[str]:
     if link := _explorer_link(net):
-        click.echo(f"Explorer: {link}\n{_OPEN_NOTE if net.mirror.is_open() else _LINK_NOTE}")
+        yield f"Explorer: {link}"
+        yield _OPEN_NOTE if net.mirror.is_open() else _LINK_NOTE
 
 
 def _notes(views: list[NodeView]) -> Iterator[str]:

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterator
 
 import click
 
+from twinledger.cli.shell.answers import Answer, show
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.output import print_json_line, wants_json
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.simulation import InvariantBroken, Result, run
 
@@ -56,10 +56,7 @@ def sim(seed: int, nodes: int, events: int, minutes: float | None) -> None:
     """
     for number in _seeds(seed, minutes):
         result = _run(number, nodes, events)
-        if wants_json():
-            print_json_line(result)
-        else:
-            click.echo(result.line())
+        show(Answer(result, result.line()), one_line=True)
 
 
 def _seeds(first: int, minutes: float | None) -> Iterator[int]:

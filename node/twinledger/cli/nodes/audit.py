@@ -9,10 +9,15 @@ import click
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY, FILE
-from twinledger.cli.shell.output import print_fields, print_json, print_table, spinner, wants_json
+from twinledger.cli.shell.output import (
+    fields_text,
+    spinner,
+    table_text,
+)
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.json_form import record_to_json
@@ -41,8 +46,7 @@ _SCRATCH = click.option(
     "[default: node.toml beside DATA_DIR, if it names that folder]",
 )
 @_SCRATCH
-@click.pass_context
-def audit(ctx: click.Context, data_dir: Path, config: Path | None, scratch: Path | None) -> None:
+def audit(data_dir: Path, config: Path | None, scratch: Path | None) -> Answer:
     """Checks a stopped node's data by replaying the ledger from its beginning.
 
     DATA_DIR is the node's data folder or a copy of it, and is not changed. Exits 0 if every record
@@ -57,18 +61,14 @@ def audit(ctx: click.Context, data_dir: Path, config: Path | None, scratch: Path
         _refuse_backup(data_dir)
         settings = settings_of(data_dir.resolve(), config)
         report = audit_folder(data_dir, scratch=scratch, progress=progress, settings=settings)
-    if wants_json():
-        print_json(_report_json(report))
-    else:
-        _print_report(report)
-    ctx.exit(0 if report.sound else EX_DATAERR)
+    exit_code = 0 if report.sound else EX_DATAERR
+    return Answer(_report_json(report), _report_lines(report), exit_code=exit_code)
 
 
 @exampled_command(example="twinledger node drill node/data")
 @click.argument("data_dir", type=DIRECTORY)
 @_SCRATCH
-@click.pass_context
-def drill(ctx: click.Context, data_dir: Path, scratch: Path | None) -> None:
+def drill(data_dir: Path, scratch: Path | None) -> Answer:
     """Shows that damage is noticed, by damaging copies of a stopped node's folder.
 
     One record and one file of each kind is lost or gets a changed byte, and the output says which
@@ -80,12 +80,9 @@ def drill(ctx: click.Context, data_dir: Path, scratch: Path | None) -> None:
     with storage_errors(), spinner("damaging copies"):
         _refuse_backup(data_dir)
         exercises = list(drill_folder(data_dir, scratch=scratch))
-    if wants_json():
-        print_json([_exercise_json(exercise) for exercise in exercises])
-    else:
-        print_table(("DAMAGED", "HOW", "FOUND BY", "CODE", "MESSAGE"), map(_row, exercises))
-    missed = [exercise for exercise in exercises if not exercise.passed]
-    ctx.exit(EX_DATAERR if missed else 0)
+    table = table_text(("DAMAGED", "HOW", "FOUND BY", "CODE", "MESSAGE"), map(_row, exercises))
+    exit_code = 0 if all(exercise.passed for exercise in exercises) else EX_DATAERR
+    return Answer([_exercise_json(exercise) for exercise in exercises], table, exit_code=exit_code)
 
 
 def _refuse_backup(path: Path) -> None:
@@ -107,9 +104,9 @@ def _progress() -> Iterator[Callable[[int, int], None]]:
         yield lambda height, last: bar.update(task, completed=height, total=last)
 
 
-def _print_report(report: "Report") -> None:
+def _report_lines(report: "Report") -> Iterator[str]:
     rate = f"{report.blocks_per_second:.0f} blocks a second"
-    print_fields(
+    yield fields_text(
         [
             ("node", report.node_id or None),
             ("chain id", report.chain_id.hex() or None),
@@ -121,19 +118,19 @@ def _print_report(report: "Report") -> None:
         ]
     )
     for note in report.notes:
-        click.echo(f"Note: {note}")
+        yield f"Note: {note}"
     if report.sound:
-        click.echo("Everything matches the log and the genesis file.")
+        yield "Everything matches the log and the genesis file."
         return
     first = report.findings.first
     if first is None or first.height is None:
-        click.echo("No block is wrong, but other files or records are:")
+        yield "No block is wrong, but other files or records are:"
     else:
-        click.echo(f"The first wrong height is {first.height}: {first.record} {first.problem}.")
+        yield f"The first wrong height is {first.height}: {first.record} {first.problem}."
     for finding in report.findings.listed[:_PRINTED_MAX]:
-        click.echo(f"  {finding.record} {finding.problem} [{finding.location}]")
+        yield f"  {finding.record} {finding.problem} [{finding.location}]"
     if report.findings.count > _PRINTED_MAX:
-        click.echo(f"  and {report.findings.count - _PRINTED_MAX} more")
+        yield f"  and {report.findings.count - _PRINTED_MAX} more"
 
 
 def _report_json(report: "Report") -> dict[str, Any]:
@@ -150,8 +147,10 @@ def _report_json(report: "Report") -> dict[str, Any]:
         "wrong": report.findings.count,
         "first_wrong_height": first.height if first else None,
         "findings": [
-            record_to_json(each, without=("first", "end"), first_byte=each.first, end_byte=each.end)
-            for each in report.findings.listed
+            record_to_json(
+                wrong, without=("first", "end"), first_byte=wrong.first, end_byte=wrong.end
+            )
+            for wrong in report.findings.listed
         ],
         "notes": report.notes,
     }

@@ -1,12 +1,14 @@
 """`twinledger node backup` and `node restore`: save a chain, and make a data folder from it."""
 
 import os
+from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 import click
 
 from twinledger.cli.shell.advice import DEVNET_VARIABLE, next_command
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.connection import (
     caller_options,
     find_caller,
@@ -15,12 +17,7 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY, FILE
 from twinledger.cli.shell.output import (
-    print_answer,
-    print_json,
-    print_warnings,
     time_text,
-    wants_json,
-    warnings_json,
 )
 from twinledger.cli.shell.passphrases import ask_passphrase, new_passphrase
 from twinledger.cli.shell.profiles import find_trusted
@@ -31,22 +28,12 @@ from twinledger.core.proofs.wording.phrases import plural
 
 if TYPE_CHECKING:
     from twinledger.server.configuration import Configuration
+    from twinledger.server.maintenance.node_backup import ContentSource, SavedBackup
 
-_NOT_CERTIFIED = (
-    "The node has no certified head from which a recovery could go on with these blocks. Repeat the"
-    " backup when certification has caught up."
-)
-_WHAT_TO_DO = (
-    "Back up another node, or repeat this when the node has caught up. --allow-behind accepts it."
-)
 _CONTENT_SAVED = (
     "{folder} holds {items} of private values, files and series, encrypted with your passphrase."
     " Keep that apart from this machine. What is erased from now on stays in the backup until you"
     " repeat it, and in its copies until you destroy them.\nTo restore it: {command}"
-)
-_CONTENT_LEFT = (
-    "The private content in this backup was not updated, and still has what was erased since it was"
-    " saved. Repeat it without --no-content."
 )
 _HOW_TO_ENCRYPT = (
     "Nothing was saved. Set TWINLEDGER_PASSPHRASE or TWINLEDGER_PASSPHRASE_FILE, run the command in"
@@ -57,28 +44,6 @@ _CONTENT_RESTORED = (
     " has caught up, and destroys what was erased, was unshared or has expired since the backup."
     " The backup itself still has that."
 )
-
-
-class _ContentSource(NamedTuple):
-    """The settings that locate a node's content, and the passphrase to save it with."""
-
-    settings: "Configuration"
-    passphrase: bytes
-
-
-class _Result(NamedTuple):
-    """The result of a backup. Its fields are the keys of the `--json` output.
-
-    Attributes:
-        current: Whether the node had the newest block; None for a stopped node.
-        content_items: None if no content was saved.
-    """
-
-    backup: Path
-    height: int
-    current: bool | None
-    certified_at_us: int | None
-    content_items: int | None
 
 
 @exampled_command(
@@ -112,7 +77,7 @@ def backup(
     devnet: Path | None,
     profile: Path | None,
     key: Path | None,
-) -> None:
+) -> Answer:
     """Backs up a node's copy of the ledger, or extends an earlier backup.
 
     For a stopped node or a copy of its folder, give DATA_DIR and OUT. For a running node, give
@@ -128,8 +93,7 @@ def backup(
     If a running node has no leader or is behind it, its blocks are still saved, but the exit code
     is 1. A stopped node cannot tell whether the ledger has gone on.
     """
-    from twinledger.server.maintenance.backup import write_backup
-    from twinledger.server.maintenance.live_backup import back_up_running
+    from twinledger.server.maintenance.node_backup import LiveNode, back_up
 
     if len(paths) != (1 if name else 2):
         raise click.UsageError("name a stopped node's DATA_DIR and OUT, or --node NODE and OUT")
@@ -140,19 +104,20 @@ def backup(
         if not no_content:
             local = _settings_in_devnet(name, devnet, profile) if name else _settings_of(paths[0])
             source = _content_source(content, local, name, out)
-        refuse_holder = not (no_content or _finds_content(source, out))
-        if name is None:
-            height = write_backup(paths[0], out, refuse_holder=refuse_holder)
-        else:
-            trusted, caller = find_trusted(devnet, profile), find_caller(devnet, profile, key, name)
-            height = back_up_running(name, trusted, caller, out, refuse_holder=refuse_holder)
-        # After the blocks, so that it has all that they commit to.
-        content_items = _back_up_content(source, out)
-        result = _result_of(out, height, content_items, is_running=name is not None)
-        warnings = _chain_warnings(out) + _content_warnings(source, out)
-    _print_backup(result, warnings)
-    if result.current is False and not allow_behind:
-        click.get_current_context().exit(1)
+        node: Path | LiveNode = paths[0]
+        if name is not None:
+            trusted = find_trusted(devnet, profile)
+            node = LiveNode(name, trusted, find_caller(devnet, profile, key, name))
+        saved = back_up(node, out, source)
+    record = {
+        "backup": out,
+        "height": saved.height,
+        "current": saved.current,
+        "certified_at_us": saved.certified_at_us,
+        **content_json(saved.content_items),
+    }
+    is_behind = saved.current is False and not allow_behind
+    return Answer(record, _backup_lines(saved, out), saved.warnings, exit_code=int(is_behind))
 
 
 def _require_same_node(of_content: str, node: str | None) -> None:
@@ -182,32 +147,20 @@ def _settings_in_devnet(
 
 def _content_source(
     named: Path | None, local: "Configuration | None", node: str | None, out: Path
-) -> _ContentSource | None:
-    """Returns what is needed to save the node's content; None if this machine shows none.
-
-    Args:
-        named: The settings file that the user named.
-        local: The settings that were found without it.
-        node: The id or address of the node, if it runs.
-        out: The backup.
-    """
+) -> "ContentSource":
+    """Returns the settings that the user named, or else those that were found without them."""
     from twinledger.server.configuration import load
-    from twinledger.server.maintenance.backup_folder import lacks_content
-    from twinledger.server.maintenance.content_backup import has_content, node_has_content
+    from twinledger.server.maintenance.node_backup import ContentSource
 
+    settings = local
     if named is not None:
         settings = load(named)
         _require_same_node(settings.node.id, local.node.id if local else node)
-        return _ContentSource(settings, _passphrase(out))
-    if local is not None and (has_content(out) or node_has_content(local)):
-        return _ContentSource(local, _passphrase(out))
-    if has_content(out):
-        raise lacks_content(f"those in {out} would not be updated")
-    return None
+    return ContentSource(settings, named is not None, lambda: _passphrase(out))
 
 
 def _passphrase(out: Path) -> bytes:
-    from twinledger.server.maintenance.content_backup import PRIVATE, check_passphrase, is_encrypted
+    from twinledger.server.maintenance.content_backup import PRIVATE, is_encrypted
 
     private = out / PRIVATE
     try:
@@ -219,72 +172,24 @@ def _passphrase(out: Path) -> bytes:
     if passphrase is None:
         detail = "there is no passphrase to encrypt them with"
         raise LedgerError(Code.BACKUP_LACKS_CONTENT, detail, next_step=_HOW_TO_ENCRYPT)
-    check_passphrase(out, passphrase)  # before the node sends its blocks and notes a backup
     return passphrase
 
 
-def _finds_content(source: _ContentSource | None, out: Path) -> bool:
-    """Settings whose folders are empty may be another node's, or their disk not mounted."""
-    from twinledger.server.maintenance.content_backup import has_content, node_has_content
-
-    return source is not None and (node_has_content(source.settings) or has_content(out))
-
-
-def _back_up_content(source: _ContentSource | None, out: Path) -> int | None:
-    """Returns the number of items in the backup; None if no content was saved."""
-    from twinledger.server.maintenance.content_backup import back_up_content
-
-    return back_up_content(source.settings, out, source.passphrase) if source else None
-
-
-def _result_of(out: Path, height: int, content_items: int | None, *, is_running: bool) -> _Result:
-    from twinledger.server.maintenance.backup_folder import BackupFolder
-
-    saved = BackupFolder(out)
-    is_current = not saved.doubt if is_running else None
-    return _Result(out, height, is_current, saved.certified_at_us, content_items)
-
-
-def _chain_warnings(out: Path) -> list[str]:
-    from twinledger.server.maintenance.backup_folder import BackupFolder
-
-    warnings = [] if BackupFolder(out).ends_certified else [_NOT_CERTIFIED]
-    return warnings + doubt_warnings(out, _WHAT_TO_DO)
-
-
-def _content_warnings(source: _ContentSource | None, out: Path) -> list[str]:
-    from twinledger.server.maintenance.content_backup import has_content, loss_warnings
-
-    if source is None:
-        return [_CONTENT_LEFT] if has_content(out) else []
-    return loss_warnings(source.settings, out)
-
-
-def _print_backup(result: _Result, warnings: list[str]) -> None:
+def _backup_lines(saved: "SavedBackup", out: Path) -> Iterator[str]:
     from twinledger.server.maintenance.content_backup import PRIVATE
 
-    if wants_json():
-        fields = result._asdict()
-        if result.content_items is None:
-            del fields["content_items"]
-        print_json(fields | warnings_json(warnings))
-        return
-    print_warnings(warnings)
-    click.echo(f"{result.backup} holds the chain up to height {result.height}.")
-    if result.current is None:
-        click.echo(f"{_age_text(result.certified_at_us)}The ledger may have gone on since.")
-    if result.content_items is not None:
-        folder, items = result.backup / PRIVATE, plural(result.content_items, "item")
-        command = next_command(Step.RESTORE_CONTENT, backup=result.backup)
-        click.echo(_CONTENT_SAVED.format(folder=folder, items=items, command=command))
+    yield f"{out} holds the chain up to height {saved.height}."
+    if saved.current is None:
+        yield f"{_age_text(saved.certified_at_us)}The ledger may have gone on since."
+    if saved.content_items is not None:
+        items = plural(saved.content_items, "item")
+        command = next_command(Step.RESTORE_CONTENT, backup=out)
+        yield _CONTENT_SAVED.format(folder=out / PRIVATE, items=items, command=command)
 
 
-def doubt_warnings(folder: Path, advice: str = "Look for a newer backup.") -> list[str]:
-    """Returns a warning if a folder is a backup that was taken from a node that was behind."""
-    from twinledger.server.maintenance.backup_folder import BackupFolder
-
-    doubt = BackupFolder(folder).doubt
-    return [f"This backup may be behind the ledger: {doubt}. {advice}"] if doubt else []
+def content_json(items: int | None) -> dict[str, int]:
+    """Returns the entry `content_items`, which is absent if no content was handled."""
+    return {} if items is None else {"content_items": items}
 
 
 def _age_text(certified_at_us: int | None) -> str:
@@ -309,7 +214,7 @@ twinledger node restore backup --content node-2/node.toml
 @click.option("--no-content", is_flag=True, help="Make the data folder without those.")
 def restore(
     source: Path, node_id: str | None, folder: Path | None, content: Path | None, no_content: bool
-) -> None:
+) -> Answer:
     """Makes a new node's data folder from a backup.
 
     The folder can be audited at once. Its node votes only once it is on the ledger under its new
@@ -320,11 +225,10 @@ def restore(
     """
     require_content_choice(source, content, no_content, "--content NODE_TOML")
     if node_id is not None and folder is not None:
-        _restore_node(source, NodeId(node_id), folder, content)
-    elif content is not None and node_id is None and folder is None:
-        _restore_content(source, content)
-    else:
-        raise click.UsageError("give both --id and --dir, or only --content")
+        return _restore_node(source, NodeId(node_id), folder, content)
+    if content is not None and node_id is None and folder is None:
+        return _restore_content(source, content)
+    raise click.UsageError("give both --id and --dir, or only --content")
 
 
 def _refuse_both(content: Path | None, no_content: bool) -> None:
@@ -339,16 +243,11 @@ def require_content_choice(
 
     Only the user knows whose backup it is. `option` is how this command would restore it.
     """
-    from twinledger.server.maintenance.content_backup import has_content
+    from twinledger.server.maintenance.node_backup import refuse_to_drop_content
 
     _refuse_both(content, no_content)
-    if source and not (content or no_content) and has_content(source):
-        raise LedgerError(
-            Code.BAD_REQUEST,
-            f"{source} has private values, files or series, which the new node would lack",
-            next_step=f"Nothing was made. If the backup is your member's, add {option}. To go"
-            " without them, add --no-content.",
-        )
+    if source and not (content or no_content):
+        refuse_to_drop_content(source, option)
 
 
 def restored_text(count: int) -> str:
@@ -356,40 +255,34 @@ def restored_text(count: int) -> str:
     return _CONTENT_RESTORED.format(items=plural(count, "item"))
 
 
-def _restore_node(source: Path, node_id: NodeId, folder: Path, config: Path | None) -> None:
+def _restore_node(source: Path, node_id: NodeId, folder: Path, config: Path | None) -> Answer:
     from twinledger.server.configuration import load
-    from twinledger.server.maintenance.backup import restore_backup
-    from twinledger.server.maintenance.backup_folder import BackupFolder
-    from twinledger.server.maintenance.content_backup import restore_content, unlock_content
-    from twinledger.server.remedies import require_data
+    from twinledger.server.maintenance.node_backup import restore_node
 
     settings = load(config) if config else None
     if settings:
         _require_same_node(settings.node.id, node_id)
-        if settings.node.data_dir.resolve() != folder.resolve():
-            require_data(settings)  # before the folder is made
     with storage_errors():
-        content = unlock_content(source, ask_passphrase) if settings else None
-        certified_at_us, warnings = BackupFolder(source).certified_at_us, doubt_warnings(source)
-        height = restore_backup(source, folder, node_id)
-        count = restore_content(content, settings) if content and settings else None
-    if wants_json():
-        made = {"data_dir": folder, "node_id": node_id, "height": height}
-        restored = {} if count is None else {"content_items": count}
-        print_json(made | {"certified_at_us": certified_at_us} | restored | warnings_json(warnings))
-        return
-    print_warnings(warnings)
-    audit = next_command(Step.AUDIT, data_folder=folder)
-    click.echo(f"Made {folder} up to height {height}. {_age_text(certified_at_us)}Next: {audit}")
-    if count is not None:
-        click.echo(restored_text(count))
+        restored = restore_node(source, node_id, folder, settings, ask_passphrase)
+    record = {
+        "data_dir": folder,
+        "node_id": node_id,
+        "height": restored.height,
+        "certified_at_us": restored.certified_at_us,
+        **content_json(restored.content_items),
+    }
+    age, audit = _age_text(restored.certified_at_us), next_command(Step.AUDIT, data_folder=folder)
+    lines = [f"Made {folder} up to height {restored.height}. {age}Next: {audit}"]
+    if restored.content_items is not None:
+        lines.append(restored_text(restored.content_items))
+    return Answer(record, lines, restored.warnings)
 
 
-def _restore_content(source: Path, config: Path) -> None:
+def _restore_content(source: Path, config: Path) -> Answer:
     from twinledger.server.configuration import load
-    from twinledger.server.maintenance.content_backup import restore_content, unlock_content
+    from twinledger.server.maintenance.node_backup import restore_only_content
 
     settings = load(config)
     with storage_errors():
-        count = restore_content(unlock_content(source, ask_passphrase), settings)
-    print_answer({"content_items": count}, restored_text(count))
+        count = restore_only_content(source, settings, ask_passphrase)
+    return Answer(content_json(count), restored_text(count))

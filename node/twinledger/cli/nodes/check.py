@@ -4,10 +4,10 @@ from pathlib import Path
 
 import click
 
+from twinledger.cli.shell.answers import Answer, narrate
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS
-from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.server.maintenance.findings import Verdict
 
@@ -19,10 +19,7 @@ from twinledger.server.maintenance.findings import Verdict
     "--wait", type=SECONDS, default=10.0, show_default=True, help="Seconds for a peer to call."
 )
 @click.option("--scratch", type=DIRECTORY, help="Where to put a temporary copy of the data.")
-@click.pass_context
-def check(
-    ctx: click.Context, config: Path, peers: Path | None, wait: float, scratch: Path | None
-) -> None:
+def check(config: Path, peers: Path | None, wait: float, scratch: Path | None) -> Answer:
     """Tests a stopped node's folders, keys, clock and ports, and the ways to and from its peers.
 
     Run it as the user that runs the node. It changes nothing. Exits 1 if a check fails.
@@ -33,9 +30,7 @@ def check(
     with storage_errors():
         for finding in check_node(config, peers, ask_passphrase, wait, scratch):
             findings.append(finding)
-            if not wants_json():
-                click.echo(f"{finding.verdict:<8} {finding.subject:<16} {finding.text}")
-    has_failed = any(each.verdict is Verdict.FAILED for each in findings)
-    if wants_json():
-        print_json({"passed": not has_failed, "findings": findings})
-    ctx.exit(int(has_failed))
+            narrate(f"{finding.verdict:<8} {finding.subject:<16} {finding.text}")
+    has_failed = any(finding.verdict is Verdict.FAILED for finding in findings)
+    record = {"passed": not has_failed, "findings": findings}
+    return Answer(record, exit_code=int(has_failed), is_bare=True)

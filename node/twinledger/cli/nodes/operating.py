@@ -9,11 +9,14 @@ from typing import Any
 
 import click
 
+from twinledger.cli.shell.answers import Answer, narrate
 from twinledger.cli.shell.connection import caller_options, find_caller
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import FILE, SECONDS
-from twinledger.cli.shell.output import print_answer, print_json, print_table, wants_json
+from twinledger.cli.shell.output import (
+    table_text,
+)
 from twinledger.cli.shell.profiles import find_trusted
 from twinledger.client import Identity, OperatedNode, ShutOut, connect
 from twinledger.core.ledger import names
@@ -95,7 +98,7 @@ twinledger node transfer-leadership --node sensors-1 --call --profile operator.t
 @click.option("--to", metavar="NODE_ID", help="The next leader. [default: the most up to date]")
 @click.option("--call", is_flag=True, help="On a node that does not lead: ask for another leader.")
 @_operated_options
-def transfer_leadership(to: str | None, call: bool, operated: Operated) -> None:
+def transfer_leadership(to: str | None, call: bool, operated: Operated) -> Answer:
     """Makes another node the leader, the one that puts changes in order.
 
     It waits until that node leads, and requires an admin or operator of the node's own member. With
@@ -107,7 +110,7 @@ def transfer_leadership(to: str | None, call: bool, operated: Operated) -> None:
     done = operated.run(
         lambda node: node.call_for_another_leader() if call else node.transfer_leadership(to)
     )
-    print_answer(
+    return Answer(
         {"leader_id": done.leader_id, "term": done.term},
         f"{done.leader_id} leads term {done.term}.",
     )
@@ -123,7 +126,7 @@ twinledger node drain --node utility-1 --undo --profile operator.toml
 @click.option("--undo", is_flag=True, help="Accept writes again instead.")
 @click.option("--config", type=FILE, help="The node's node.toml: call it where it listens.")
 @partial(_operated_options, required=False)
-def drain(undo: bool, config: Path | None, operated: Operated | None) -> None:
+def drain(undo: bool, config: Path | None, operated: Operated | None) -> Answer:
     """Prepares a node for stopping: it refuses writes, gives up leadership and finishes its work.
 
     Waits until it is safe to stop. After --timeout it fails with NOT_DRAINED and the reason, and
@@ -134,12 +137,8 @@ def drain(undo: bool, config: Path | None, operated: Operated | None) -> None:
     elif config is not None or operated is None:
         raise click.UsageError("name the node by --config or by --node")
     operated.run(lambda node: node.take_writes() if undo else node.drain())
-    if wants_json():
-        print_json({"draining": not undo, "safe_to_stop": not undo})
-    elif undo:
-        click.echo(f"{operated.name} takes writes.")
-    else:
-        click.echo(f"{operated.name} takes no writes and has finished its work: safe to stop.")
+    state = "takes writes" if undo else "takes no writes and has finished its work: safe to stop"
+    return Answer({"draining": not undo, "safe_to_stop": not undo}, f"{operated.name} {state}.")
 
 
 @exampled_command(
@@ -154,7 +153,7 @@ twinledger node shut-out regulator --undo --node utility-1 --profile operator.to
 @click.option("--undo", is_flag=True, help="Reconnect to its nodes instead.")
 @click.option("--config", type=FILE, help="The node's node.toml; works while it is down.")
 @partial(_operated_options, required=False)
-def shut_out(member: str, undo: bool, config: Path | None, operated: Operated | None) -> None:
+def shut_out(member: str, undo: bool, config: Path | None, operated: Operated | None) -> Answer:
     """Cuts one node off from a member's nodes, at once and without using the ledger.
 
     Use it when a member's node keeps the others from recording changes: each of them shuts it out,
@@ -168,25 +167,21 @@ def shut_out(member: str, undo: bool, config: Path | None, operated: Operated | 
     others = dict[str, Sequence[str] | None]()
     if operated is not None and config is None:
         node = operated.name
-        done = operated.run(lambda n: n.hear_again(member) if undo else n.shut_out(member))
+        done = operated.run(lambda own: own.hear_again(member) if undo else own.shut_out(member))
         others = asyncio.run(shut_out_by_others(node, operated.trusted, operated.identity))
     elif config is not None and operated is None:
         node, done = _write(config, names.member(member), undo=undo)
     else:
         raise click.UsageError("name the node by --config or by --node")
-    if wants_json():
-        fields = {"shut_out": done.members, "warnings": done.warnings, "others": others}
-        print_json({"node": node, **fields})
-        return
-    click.echo(f"{node} shuts out: {_listed(done.members)}.")
-    for warning in done.warnings:
-        click.echo(f"Warning: {warning}")
+    narrate(f"{node} shuts out: {_listed(done.members)}.")
+    narrate(f"Warning: {warning}" for warning in done.warnings)
     if not undo:
         unchecked = "The node's status says whether it can still order. " if config else ""
-        click.echo(f"{unchecked}To take it back, repeat this with --undo.", err=True)
-    if others:
-        click.echo()
-        print_table(("OTHER NODE", "SHUTS OUT"), [(n, _listed(m)) for n, m in others.items()])
+        narrate(f"{unchecked}To take it back, repeat this with --undo.", err=True)
+    rows = [(other, _listed(members)) for other, members in others.items()]
+    lines = ["", table_text(("OTHER NODE", "SHUTS OUT"), rows)] if rows else []
+    record = {"node": node, "shut_out": done.members, "warnings": done.warnings, "others": others}
+    return Answer(record, lines, is_bare=True)
 
 
 def _of_config(config: Path) -> Operated:

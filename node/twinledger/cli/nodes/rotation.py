@@ -1,15 +1,15 @@
 """`twinledger node rotate-key`."""
 
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 import click
 
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE, valid_days_option
-from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.core.ledger.json_form import record_to_json
 from twinledger.system.credentials.certificates import fingerprint
@@ -17,6 +17,15 @@ from twinledger.system.credentials.node_keys import LOG, WITNESS
 
 if TYPE_CHECKING:
     from twinledger.server.maintenance.key_rotation import SigningRotation
+
+_NOT_PRESENTED: Final = (
+    "The node does not show it yet. If it runs on a copy of the folder of keys, such as a Secret,"
+    " update that copy. Otherwise its log says why."
+)
+_NO_ANSWER: Final = (
+    "The node does not answer. It takes the new key into use when it runs with this folder of keys."
+    " If it runs on a copy, update that copy before you rotate again."
+)
 
 
 @exampled_command(
@@ -50,7 +59,7 @@ def rotate_key(
     log: bool,
     valid_days: int,
     connection: Connection,
-) -> None:
+) -> Answer:
     """Gives a running node a new TLS key and certificate, or new signing keys.
 
     An admin of its member signs. The old certificate stays valid beside the new one until the next
@@ -70,47 +79,38 @@ def rotate_key(
     settings = load(config)
     signing = connection.signing_for(key_rotation.owner(settings))
     if witness or log:
-        names = [WITNESS] * witness + [LOG] * log
+        names = [name for name, is_wanted in ((WITNESS, witness), (LOG, log)) if is_wanted]
         rotation = key_rotation.rotate_signing(settings, signing, ask_passphrase, names)
-        _print_signing_keys(rotation, settings.node.id)
-        return
+        return _signing_answer(rotation, settings.node.id)
     if renew:
         done = key_rotation.renew(settings, signing, valid_days=valid_days)
     else:
         done = key_rotation.rotate(
             settings, signing, ask_passphrase, valid_days=valid_days, drop_old=drop_old
         )
-    if wants_json():
-        print_json(
-            {
-                "node_id": settings.node.id,
-                "certificate": fingerprint(done.certificate),
-                "height": done.height,
-                "in_use": done.presented,
-            }
-        )
-        return
-    click.echo(f"Recorded certificate {fingerprint(done.certificate)} in block {done.height}.")
+    certificate = fingerprint(done.certificate)
+    record = {
+        "node_id": settings.node.id,
+        "certificate": certificate,
+        "height": done.height,
+        "in_use": done.presented,
+    }
+    lines = [f"Recorded certificate {certificate} in block {done.height}."]
+    uses_tls = not settings.transport.insecure
     if done.presented is False:
-        click.echo(
-            "The node does not show it yet. If it runs on a copy of the folder of keys, such as a"
-            " Secret, update that copy. Otherwise its log says why."
-        )
-    elif done.presented is None and not renew and not settings.transport.insecure:
-        click.echo(
-            "The node does not answer. It takes the new key into use when it runs with this folder"
-            " of keys. If it runs on a copy, update that copy before you rotate again."
-        )
-    if drop_old and not done.presented and not settings.transport.insecure:
-        click.echo("Until it has the new key, it is cut off from nodes and clients.")
+        lines.append(_NOT_PRESENTED)
+    elif done.presented is None and not renew and uses_tls:
+        lines.append(_NO_ANSWER)
+    if drop_old and not done.presented and uses_tls:
+        lines.append("Until it has the new key, it is cut off from nodes and clients.")
+    return Answer(record, lines, is_bare=True)
 
 
-def _print_signing_keys(done: "SigningRotation", node_id: str) -> None:
-    if wants_json():
-        keys = {name.removesuffix(".key"): key.hex() for name, key in done.keys.items()}
-        print_json({"node_id": node_id} | record_to_json(done, keys=keys))
-        return
-    for name, key in done.keys.items():
-        click.echo(f"Recorded {name} {key.hex()} in block {done.height}.")
+def _signing_answer(done: "SigningRotation", node_id: str) -> Answer:
+    lines = [
+        f"Recorded {name} {key.hex()} in block {done.height}." for name, key in done.keys.items()
+    ]
     if done.in_use is False:
-        click.echo("The node does not use it yet; its log says why.")
+        lines.append("The node does not use it yet; its log says why.")
+    keys = {name.removesuffix(".key"): key.hex() for name, key in done.keys.items()}
+    return Answer({"node_id": node_id} | record_to_json(done, keys=keys), lines, is_bare=True)

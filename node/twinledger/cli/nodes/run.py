@@ -6,9 +6,9 @@ from typing import Final
 import click
 
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import DIRECTORY, FILE, listen_options
-from twinledger.cli.shell.output import print_json, print_warnings, wants_json, warnings_json
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.errors import LedgerError
@@ -39,7 +39,7 @@ def init(
     join: Path | None,
     listen_client: str | None,
     listen_peer: str | None,
-) -> None:
+) -> Answer:
     """Sets up a node's folder: node.toml, genesis.json and an empty data folder.
 
     The folder is the one that `consortium join init` made: it holds the node's keys in keys/, and
@@ -53,20 +53,19 @@ def init(
     warnings = variable_warnings()
     if paths.exists(folder / ADMIN_PROFILE):
         warnings.append(_SET_UP_EARLIER.format(folder / ADMIN_PROFILE))
-    if wants_json():
-        print_json({"config": config, "node_id": node_id} | warnings_json(warnings))
-        return
-    print_warnings(warnings)
     if join is None:
-        click.echo(f"Made {config}. Next: {next_command(Step.RUN_NODE, node_toml=config)}")
+        lines = [f"Made {config}. Next: {next_command(Step.RUN_NODE, node_toml=config)}"]
     else:
         # The nodes and certificates of the genesis file may all have changed since.
         peers = folder / "peers.toml"
         write = next_command(Step.WRITE_PEERS, peers_file=peers)
         start = next_command(Step.RUN_JOINING_NODE, node_toml=config, peers_file=peers)
-        click.echo(f"Made {config}. To find the other nodes it needs a fresh profile.")
-        click.echo(f"A member writes it, unless you have one already: {write}")
-        click.echo(f"Next: {start}")
+        lines = [
+            f"Made {config}. To find the other nodes it needs a fresh profile.",
+            f"A member writes it, unless you have one already: {write}",
+            f"Next: {start}",
+        ]
+    return Answer({"config": config, "node_id": node_id}, lines, warnings)
 
 
 @exampled_command(example="twinledger node run --config node/node.toml", json=False)
@@ -99,4 +98,5 @@ def _listens_beyond_loopback(config: Path) -> bool:
         listen = load(config).listen
     except LedgerError:  # the node reports that, with its own exit code
         return False
-    return not all(names_loopback(host_and_port(each)[0]) for each in (listen.peer, listen.client))
+    hosts = [host_and_port(address)[0] for address in (listen.peer, listen.client)]
+    return not all(map(names_loopback, hosts))

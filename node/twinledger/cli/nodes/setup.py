@@ -1,20 +1,18 @@
 """`twinledger node setup`: from a signed genesis file or an admission to a node that can run."""
 
+from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY, FILE, listen_options
 from twinledger.cli.shell.output import (
-    print_fields,
-    print_json,
-    print_warnings,
-    wants_json,
-    warnings_json,
+    fields_text,
 )
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -47,7 +45,7 @@ def setup(
     listen_client: str | None,
     listen_peer: str | None,
     listen_http: str | None,
-) -> None:
+) -> Answer:
     """Makes the folder of `consortium join init` a node that is ready to run.
 
     It writes node.toml, genesis.json, an empty data folder, and the profile admin.toml for your
@@ -69,23 +67,27 @@ def setup(
         node = set_up_node(
             folder, genesis, peers, key, Listen(listen_client, listen_peer, listen_http)
         )
-    listen, profile = node.settings.listen, folder / ADMIN_PROFILE
-    warnings = variable_warnings()
-    if wants_json():
-        about = {"node_id": node.settings.node.id, "chain_id": genesis.chain_id}
-        files = {"config": node.config, "profile": profile, "key": node.profile.key}
-        print_json({**about, **files, "listen": listen.model_dump()} | warnings_json(warnings))
-        return
-    print_warnings(warnings)
-    _print_node(node, genesis.chain_id, profile, is_merged=len(genesis_files) > 1)
+    profile = folder / ADMIN_PROFILE
+    record = {
+        "node_id": node.settings.node.id,
+        "chain_id": genesis.chain_id,
+        "config": node.config,
+        "profile": profile,
+        "key": node.profile.key,
+        "listen": node.settings.listen.model_dump(),
+    }
+    lines = [*_node_lines(node, genesis.chain_id, profile, is_merged=len(genesis_files) > 1)]
     if chain_id is None:
-        click.echo("Confirm the chain id with the other members over another channel.")
-    click.echo(f"Next: {next_command(Step.RUN_NODE, node_toml=node.config)}")
+        lines.append("Confirm the chain id with the other members over another channel.")
+    lines.append(f"Next: {next_command(Step.RUN_NODE, node_toml=node.config)}")
+    return Answer(record, lines, variable_warnings())
 
 
-def _print_node(node: "NodeSetup", chain_id: bytes, profile: Path, *, is_merged: bool) -> None:
+def _node_lines(
+    node: "NodeSetup", chain_id: bytes, profile: Path, *, is_merged: bool
+) -> Iterator[str]:
     listen, folder = node.settings.listen, profile.parent
-    print_fields(
+    yield fields_text(
         [
             ("node", node.settings.node.id),
             ("chain id", chain_id.hex()),
@@ -97,14 +99,14 @@ def _print_node(node: "NodeSetup", chain_id: bytes, profile: Path, *, is_merged:
         ]
     )
     if node.profile.key is None:
-        click.echo(f'{profile} names no key. Add the line key = "FILE" at its top.')
+        yield (f'{profile} names no key. Add the line key = "FILE" at its top.')
     if node.is_behind_proxy:
-        click.echo(
+        yield (
             "Behind a tunnel or a proxy all callers share one address, so one that floods the node"
             " blocks them all. Let only the members' addresses in (docs/operations/tunnel.md)."
         )
     if is_merged:
-        click.echo(
+        yield (
             f"Send {folder / 'genesis.json'} to the other founders: it has all signatures."
             " The draft and the signed copies are no longer needed."
         )

@@ -1,22 +1,26 @@
 """`twinledger node status`: a node's status as text or JSON, or why it stopped."""
 
 import asyncio
-import json
-from dataclasses import asdict
+from collections.abc import Iterator
+from dataclasses import asdict, replace
 from pathlib import Path
-from typing import Any
 
 import click
 
 from twinledger.cli.shell.advice import completed
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.connection import caller_options, find_caller
 from twinledger.cli.shell.examples import exampled_command
+from twinledger.cli.shell.failures import report_to_programs
 from twinledger.cli.shell.options import FILE, SECONDS
-from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text, wants_json
+from twinledger.cli.shell.output import (
+    fields_text,
+    table_text,
+    time_text,
+)
 from twinledger.cli.shell.profiles import find_trusted
 from twinledger.cli.shell.sizes import growth_fields, size_text
 from twinledger.client import HeldSeries, NodeStatus
-from twinledger.client.internal.connection import endpoints_named, endpoints_of
 from twinledger.core.ledger.catalogue.steps import fill_in
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.json_form import to_json
@@ -35,16 +39,14 @@ twinledger node status --node utility-1 --profile profile.toml --json
 @click.option(
     "--timeout", "seconds", type=SECONDS, default=5.0, show_default=True, help="Seconds to wait."
 )
-@click.pass_context
 def status(
-    ctx: click.Context,
     config: Path | None,
     name: str | None,
     devnet: Path | None,
     profile: Path | None,
     key: Path | None,
     seconds: float,
-) -> None:
+) -> Answer:
     """Shows a node's status or, if it is down and --config is given, why it last stopped.
 
     It requires the key of any role but device: --key, or else the key of the devnet or
@@ -54,64 +56,39 @@ def status(
     """
     if (config is None) == (name is None):
         raise click.UsageError("name the node by --config or by --node")
-    if config is not None:
-        from twinledger.server.maintenance.node_folder import own_endpoints
-
-        endpoints = own_endpoints(config)
-    else:
-        endpoints = endpoints_named(name or "", endpoints_of(find_trusted(devnet, profile)))
     try:
-        reported = asyncio.run(ask_status(endpoints, find_caller(devnet, profile, key), seconds))
+        if config is None:
+            trusted, caller = find_trusted(devnet, profile), find_caller(devnet, profile, key)
+            reported = asyncio.run(ask_status(name or "", trusted, caller, seconds))
+        else:
+            from twinledger.server.maintenance.node_folder import ask_own_status
+
+            caller = find_caller(devnet, profile, key)
+            reported = asyncio.run(ask_own_status(config, caller, seconds))
     except LedgerError as error:
         if config is None or error.code is not Code.CONNECTION_LOST:
             raise
-        _print_down(config, error)
-        ctx.exit(1)
-    if wants_json():
-        print_json({"running": True, **to_json(reported)})
+        return _down_answer(config, error)
+    return Answer({"running": True, **to_json(reported)}, _status_lines(reported), is_bare=True)
+
+
+def _down_answer(config: Path, error: LedgerError) -> Answer:
+    from twinledger.server.maintenance.node_folder import last_exit
+
+    lines = ["The node is down."]
+    if (last := last_exit(config)) is None:
+        lines.append("It left no record of why: it never ran, or it ended abruptly.")
     else:
-        _print_status(reported)
+        last = replace(last, next_step=completed(last.next_step))
+        lines.append(f"It stopped at {time_text(last.time_us)}: {last.sentence} [{last.code}]")
+        if last.next_step:
+            lines.append(f"  Next: {last.next_step}")
+    report_to_programs(error)
+    return Answer({"running": False, "last_exit": last and asdict(last)}, lines, exit_code=1)
 
 
-def _last_exit(config: Path) -> dict[str, Any] | None:
-    """Returns how the node stopped, with the commands that mend it; raises DATA_MISSING."""
-    from twinledger.server.configuration import load
-    from twinledger.server.remedies import commands_to_mend, require_data
-    from twinledger.server.storage.folder.data_folder import DataFolder
-
-    settings = load(config)
-    require_data(settings)
-    node = settings.node
-    last = DataFolder.last_exit(node.data_dir)
-    if last is None:
-        return None
-    commands = commands_to_mend(
-        last.code,
-        node.id,
-        needs_replacement=last.needs_replacement,
-        keys=settings.keys.folder,
-        genesis=node.genesis,
-    )
-    return asdict(last) | {"next_step": completed(last.next_step + commands)}
-
-
-def _print_down(config: Path, error: LedgerError) -> None:
-    last = _last_exit(config)
-    if wants_json():
-        print_json({"running": False, "last_exit": last})
-        click.echo(json.dumps({"code": error.code, "message": error.message}), err=True)
-        return
-    click.echo("The node is down.")
-    if last is None:
-        click.echo("It left no record of why: it never ran, or it ended abruptly.")
-        return
-    click.echo(f"It stopped at {time_text(last['time_us'])}: {last['sentence']} [{last['code']}]")
-    if last["next_step"]:
-        click.echo(f"  Next: {last['next_step']}")
-
-
-def _print_status(reported: NodeStatus) -> None:
-    print_fields(
+def _status_lines(reported: NodeStatus) -> Iterator[str]:
+    yield fields_text(
         [
             ("node", reported.node_id),
             ("member", reported.member),
@@ -136,11 +113,11 @@ def _print_status(reported: NodeStatus) -> None:
             ("uptime", f"{reported.uptime_us / 1e6:.0f} s"),
             ("version", reported.version),
             ("protocol", _protocol_text(reported)),
-            ("executes", ", ".join(map(str, reported.protocol_versions or [1]))),
+            ("executes", ", ".join(map(str, reported.protocol_versions))),
         ]
     )
-    click.echo()
-    print_table(
+    yield ""
+    yield table_text(
         ("PEER", "ADDRESS", "CONNECTED", "REACHES IT", "HEIGHT", "CLOCK", "ROUND TRIP"),
         [
             (
@@ -156,7 +133,7 @@ def _print_status(reported: NodeStatus) -> None:
         ],
     )
     for warning in reported.warnings:
-        click.echo(f"Warning: {completed(fill_in(warning, node=reported.node_id))}")
+        yield f"Warning: {completed(fill_in(warning, node=reported.node_id))}"
 
 
 def _protocol_text(reported: NodeStatus) -> str | None:

@@ -10,10 +10,10 @@ from urllib.parse import quote
 
 import click
 
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.connection import caller_options, find_caller
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
-from twinledger.cli.shell.output import print_answer, print_warnings
 from twinledger.cli.shell.profiles import find_trusted
 from twinledger.core.consortium.governance.protocol import NEWEST_VERSION
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -72,7 +72,7 @@ def token(
     save_certificate: Path | None,
     grpcurl: bool,
     data: str | None,
-) -> None:
+) -> Answer:
     """Prints the header with which a tool such as grpcurl may call a node for one minute.
 
     It is valid for one METHOD, and for the reflection by which the tool learns the node's messages.
@@ -118,18 +118,20 @@ def token(
         options += [] if data is None else ["-d", data]
         call = [*options, "--", node.client_address, called if method else "list"]
         text = answer["command"] = _grpcurl_command(value, call)
-    print_answer(answer, text)
     # A profile does not say whose a node is.
-    if parts[2].startswith("Submit") and not (name or trusted.first_node) and trusted.nodes[1:]:
+    is_guessed = not (name or trusted.first_node) and len(trusted.nodes) > 1
+    warnings = []
+    if parts[2].startswith("Submit") and is_guessed:
         seen = f"{node.node_id} will see what you submit, even if it refuses it."
-        print_warnings([f"{seen} If it is not your company's node, name yours with --node."])
+        warnings.append(f"{seen} If it is not your company's node, name yours with --node.")
+    return Answer(answer, text, warnings, is_bare=True)
 
 
 def _node_named(name: str, trusted: Profile) -> TrustedNode:
     for node in trusted.nodes:
         if name in (node.node_id, node.client_address):
             return node
-    known = ", ".join(each.node_id for each in trusted.nodes)
+    known = ", ".join(node.node_id for node in trusted.nodes)
     raise LedgerError(Code.NO_SUCH_NODE, f"{name}; the profile names {known}")
 
 

@@ -93,6 +93,11 @@ async def for_people[Result](read: Callable[[], Awaitable[Result]], default: Res
     return default if wants_json() else await read()
 
 
+def for_programs[Result](compute: Callable[[], Result]) -> Result | None:
+    """Does slow work that only the record needs. Without `--json` it returns None instead."""
+    return compute() if wants_json() else None
+
+
 def can_prompt() -> bool:
     """Returns whether a command may ask a question: a program that reads JSON cannot answer."""
     return not wants_json()

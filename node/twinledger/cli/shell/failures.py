@@ -11,17 +11,23 @@ from twinledger.cli.shell.output import print_sentence, wants_json, warnings_jso
 from twinledger.core.ledger.errors import Code, LedgerError
 
 
-def report(error: LedgerError) -> None:
-    """Writes an error to standard error."""
+def report(error: LedgerError, **more: object) -> None:
+    """Writes an error to standard error. With `--json` its object gets `more` entries."""
     if error.code is Code.NO_SUCH_NODE:
         forget_option("--node")
     if wants_json():
-        report_json(error)
+        report_json(error, **more)
     elif error.code is Code.PLATFORM_UNSUPPORTED:
         click.echo(f"Error {error.code}: {error.message} {error.next_step}", err=True)
     else:
         text = f"Error {error.code}: {error.message}\n  Next: {error.next_step}"
         print_sentence(completed(text), err=True)
+
+
+def report_to_programs(error: LedgerError) -> None:
+    """With `--json`, writes the code and message of an error that people get as the answer."""
+    if wants_json():
+        click.echo(json.dumps({"code": error.code, "message": error.message}), err=True)
 
 
 def report_json(error: LedgerError, **more: object) -> None:

@@ -3,4 +3,3 @@ from twinledger.client.plans.consequences.rule_rights import SAMPLED_TWINS as SA
 from twinledger.client.plans.consequences.rulebook import Standing as Standing
 from twinledger.client.plans.consequences.terms import sale_warning as sale_warning
 from twinledger.client.rules import acceptance as acceptance
-from twinledger.system.node_addresses import node_faults as node_faults

@@ -1,19 +1,24 @@
-"""Creates a node's folder, and finds a node's endpoints from its folder."""
+"""Creates a node's folder, and learns from that folder where the node is and how it is."""
 
 import json
 import os
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import TypeAlias
 
+from twinledger.client import Identity, NodeStatus
 from twinledger.client.internal.connection import Endpoint
 from twinledger.core.consortium.files.genesis import Genesis
 from twinledger.core.consortium.members import Node
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.names import MemberName
 from twinledger.server.configuration import load
+from twinledger.server.maintenance.node_status import status_at
 from twinledger.server.ordering.default_allowance import MIB_OF_A_NEW_NODE
+from twinledger.server.remedies import commands_to_mend, require_data
 from twinledger.server.storage.folder.data_folder import DataFolder
+from twinledger.server.storage.folder.last_exit import LastExit
 from twinledger.system.credentials.node_keys import check_public_keys, public_transports
 from twinledger.system.credentials.profile import Profile, TrustedNode
 from twinledger.system.files import durable, paths
@@ -155,6 +160,32 @@ def own_endpoints(config: Path) -> list[Endpoint]:
     if settings.transport.insecure:
         return [Endpoint(address, None, node_id)]
     return [Endpoint(address, der, node_id) for der in public_transports(settings.keys.folder)]
+
+
+async def ask_own_status(config: Path, identity: Identity | None, seconds: float) -> NodeStatus:
+    """Returns the status of a settings file's node, or raises CONNECTION_LOST if it is down."""
+    return await status_at(own_endpoints(config), identity, seconds)
+
+
+def last_exit(config: Path) -> LastExit | None:
+    """Returns how a node stopped, with the commands that mend it; None if it left no record.
+
+    Raises:
+        LedgerError: DATA_MISSING.
+    """
+    settings = load(config)
+    require_data(settings)
+    last = DataFolder.last_exit(settings.node.data_dir)
+    if last is None:
+        return None
+    commands = commands_to_mend(
+        last.code,
+        settings.node.id,
+        needs_replacement=last.needs_replacement,
+        keys=settings.keys.folder,
+        genesis=settings.node.genesis,
+    )
+    return replace(last, next_step=last.next_step + commands)
 
 
 def _joining_nodes(path: Path) -> Nodes:

@@ -13,6 +13,7 @@ from twinledger.client.internal.connection import (
     Nodes,
     ReadTokens,
     RemoteNode,
+    endpoints_named,
     endpoints_of,
 )
 from twinledger.client.internal.reading import ask_consortium, read_status
@@ -24,6 +25,17 @@ _ANSWER_S: Final = 3.0
 
 
 async def ask_status(
+    name: str, trusted: Profile, identity: Identity | None, seconds: float
+) -> NodeStatus:
+    """Returns the status of a profile's node, which is named by its id or client address.
+
+    Raises:
+        LedgerError: NO_SUCH_NODE; as `status_at` does.
+    """
+    return await status_at(endpoints_named(name, endpoints_of(trusted)), identity, seconds)
+
+
+async def status_at(
     endpoints: Sequence[Endpoint], identity: Identity | None, seconds: float
 ) -> NodeStatus:
     """Returns the status of the one node that has these endpoints.
@@ -50,13 +62,13 @@ async def shut_out_by_others(
 ) -> dict[str, Sequence[str] | None]:
     """Returns the members that each other node shuts out; None for a node that does not answer."""
     endpoints = defaultdict[str, list[Endpoint]](list)
-    for each in endpoints_of(trusted):
-        if name not in (each.node_id, each.address):
-            endpoints[each.node_id].append(each)
+    for endpoint in endpoints_of(trusted):
+        if name not in (endpoint.node_id, endpoint.address):
+            endpoints[endpoint.node_id].append(endpoint)
 
     async def ask(of_node: Sequence[Endpoint]) -> Sequence[str] | None:
         try:
-            status = await ask_status(of_node, identity, _ANSWER_S)
+            status = await status_at(of_node, identity, _ANSWER_S)
         except LedgerError:
             return None
         return [name for name in status.shut_out if names.is_name(name)]  # untrusted text

@@ -15,7 +15,7 @@ import itertools
 import json
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, nullcontext
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -69,6 +69,8 @@ from twinledger.server.maintenance.content_backup import (
     has_content,
     node_has_content,
     require_member,
+    restore_content,
+    unlock_content,
 )
 from twinledger.server.maintenance.joining import JOIN_FILE
 from twinledger.server.maintenance.node_folder import config_text, new_config
@@ -84,6 +86,7 @@ from twinledger.server.storage.log.records import Position
 from twinledger.server.storage.snapshots.files import SnapshotFiles
 from twinledger.server.storage.snapshots.set_certificates import complete_book
 from twinledger.server.storage.snapshots.switch import begin_with, prepare_switch, swap_chain
+from twinledger.system.credentials.key_files import AskPassphrase
 from twinledger.system.credentials.node_keys import check_public_keys
 from twinledger.system.files import paths
 from twinledger.system.files.signed_files import load_genesis, load_join
@@ -486,6 +489,37 @@ class FreshNode:
     """The last height in its log."""
     copied_items: int | None = None
     """The number of items copied from its member's old nodes; None without such a node."""
+    restored_items: int | None = None
+    """The number of items restored from its member's backup; None without such a backup."""
+
+
+def apply_recovery(
+    recovery: RecoveryFile,
+    folder: Path,
+    genesis: Path,
+    data: Path | None,
+    listen: tuple[str | None, str | None],
+    *,
+    content: Path | None,
+    no_content: bool,
+    ask: AskPassphrase,
+) -> FreshNode:
+    """Does what `make_folder` does, and gives the node the content of an old node or a backup."""
+    source = content_source(content) if content else None
+    unlocked = unlock_content(source, ask) if source and source.is_dir() else None
+    fresh = make_folder(
+        recovery,
+        folder,
+        genesis,
+        data,
+        listen,
+        old_config=None if unlocked else source,
+        backup=source if unlocked else None,
+        no_content=no_content,
+    )
+    if unlocked is None:
+        return fresh
+    return replace(fresh, restored_items=restore_content(unlocked, load(fresh.config)))
 
 
 def content_source(content: Path) -> Path:

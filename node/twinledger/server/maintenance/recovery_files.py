@@ -1,15 +1,18 @@
 """Reads, signs and checks a recovery file. It needs no data folder and no server library."""
 
+from dataclasses import replace
 from pathlib import Path
 
 from twinledger.client import Identity, Profile
 from twinledger.core.consortium.recovery.file import RecoveryFile
 from twinledger.core.consortium.recovery.judging import judge, judge_content, missing
+from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.names import IdentityName
 from twinledger.core.ledger.transaction import Signer
 from twinledger.core.proofs.verify import at_fork
 from twinledger.system.credentials.profile import TrustedNode
 from twinledger.system.files.signed_files import load_recovery
+from twinledger.system.node_addresses import node_faults
 
 
 def read_recovery(path: Path) -> RecoveryFile:
@@ -22,6 +25,17 @@ def read_recovery(path: Path) -> RecoveryFile:
 def signatures_missing(recovery: RecoveryFile) -> int:
     """Returns how many more members must sign."""
     return missing(recovery, at_fork(recovery).consortium)
+
+
+def address_warnings(recovery: RecoveryFile) -> list[Finding]:
+    """Returns a warning for each address or certificate that cannot lead to its fresh node."""
+    before = at_fork(recovery).consortium
+    after = replace(before, members=tuple(join.member for join in recovery.members))
+    advice = "Make that join file anew, and draft again before anybody signs."
+    return [
+        Finding("NODE_ADDRESS", f"A node would be unreachable: {fault}. {advice}")
+        for fault in node_faults(before, after)
+    ]
 
 
 def check_complete(recovery: RecoveryFile) -> None:

@@ -10,6 +10,7 @@ from tests.support.cli.cases import join
 from tests.support.cli.running import Run, code_of, json_of
 from twinledger.client import Identity, Profile
 from twinledger.core.consortium.files.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join
+from twinledger.core.consortium.governance.protocol import NEWEST_VERSION
 from twinledger.core.consortium.nodes import NodeCertificate
 from twinledger.core.ledger.key_file import Purpose
 from twinledger.system.credentials.key_files import read_public
@@ -180,12 +181,15 @@ def test_a_join_file_with_a_certificate_that_nobody_can_connect_to_is_refused(
     assert code_of(run, "genesis", "add", file, tmp_path / "strange.json") == "BAD_CERTIFICATE"
 
 
-def test_the_note_on_older_releases_ends_the_output_of_a_file_that_was_written(run: Run, tmp_path):
+def test_a_ledger_is_founded_only_with_the_newest_protocol(run: Run, tmp_path):
     join(run, tmp_path / "utility", "utility", 1)
-    create = ("genesis", "create", "--name", "n")
-    founders = tmp_path / "utility" / "join.json"
-    for words in ((tmp_path / "draft",), (tmp_path / "whole", founders)):
-        assert run(*create, *words).output.endswith("--protocol 1 for 1.0.0.\n")
-        assert "1.0.0" not in run(*create, *words).output  # the file exists
-    assert "1.0.0" not in run(*create, tmp_path / "first", "--protocol", "1").output
-    assert json_of(run, "genesis", "add", tmp_path / "first", founders)["protocol"] == 1
+    create = (
+        "genesis",
+        "create",
+        "--name",
+        "n",
+        tmp_path / "draft",
+        tmp_path / "utility/join.json",
+    )
+    assert run(*create, "--protocol", "1").exit_code == 2
+    assert json_of(run, *create)["protocol"] == NEWEST_VERSION
