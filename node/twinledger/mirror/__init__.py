@@ -15,4 +15,6 @@ Read these three first: `database` (the tables), `following` (from the node into
 
 They share `clock` (the ledger's time), `children` (child processes) and `typed_names` (help with a
 mistyped name).
+
+`operating` is what an operator does from outside the process: status, checks and repairs.
 """

@@ -15,13 +15,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from twinledger.cli.mirror import asking, jobs, lake
+from twinledger.cli.mirror import jobs
 from twinledger.client import Profile
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following import private_samples
 from twinledger.mirror.following.link import Source
 from twinledger.mirror.lake.keeping import process
 from twinledger.mirror.lake.keeping.keeper import Keeper
+from twinledger.mirror.operating import reader, sealing
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.portal import running
 from twinledger.portal.web.settings import Settings
@@ -34,7 +35,7 @@ def share_process(patch: pytest.MonkeyPatch, now_us) -> None:
     patch.setattr(running, "Mirror", partial(Mirror, now_us=now_us))
     children = SimpleNamespace(running=partial(_lake_thread, now_us))
     patch.setattr(private_samples, "children", children)
-    for module in (asking, jobs, lake):
+    for module in (reader, jobs, sealing):
         patch.setattr(module, "read_running", _running_in)
 
 

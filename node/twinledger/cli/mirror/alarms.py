@@ -1,5 +1,6 @@
 """`twinledger alarm list`: lists alarms from a mirror's database."""
 
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -8,16 +9,15 @@ import click
 from twinledger.cli.mirror.asking import mirror_reader
 from twinledger.cli.mirror.options import Files, mirror_options
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.arguments import escaping
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import full_option
 from twinledger.cli.shell.output import (
-    print_json,
-    print_sentence,
-    print_table,
+    sentence,
+    table_text,
     time_text,
-    wants_json,
 )
 from twinledger.cli.shell.rendering import value_text
 from twinledger.core.ledger.catalogue.steps import Step
@@ -68,7 +68,7 @@ def list_alarms(
     connection: Connection,
     files: Files,
     **wanted: Any,
-) -> None:
+) -> Answer:
     """Lists the open alarms that you may read, the newest first.
 
     It reads the database of your member's mirror with your identity's rights.
@@ -79,56 +79,74 @@ def list_alarms(
     with mirror_reader(connection, files) as mirror:
         mirror.await_alarms()
         page = mirror.ask(query, where, limit=limit, after=after)
-    if wants_json():
-        print_json(page)
-        return
     state = "closed" if where.closed else "dismissed" if where.dismissed else "open"
+    return Answer(page, _page_lines(page, state, is_grouped=is_grouped, full=full), is_bare=True)
+
+
+def _page_lines(page: Any, state: str, *, is_grouped: bool, full: bool) -> Iterator[str]:
+    """Yields a page of alarms, or of groups of them, with the next steps."""
     if not page.items:
-        click.echo(f"There is no such {state} alarm that you may read.")
+        yield f"There is no such {state} alarm that you may read."
         return
-    alarms = [getattr(it, "newest", it) for it in page.items]
-    latest = [
-        replace(getattr(item, "latest", None) or it, version=it.version)
-        for item, it in zip(page.items, alarms, strict=True)
-    ]
-    _print_alarms(latest, [it.count for it in page.items] if is_grouped else [], full=full)
+    if is_grouped:
+        alarms = [group.newest for group in page.items]
+        counts = [group.count for group in page.items]
+        listed = [
+            replace(group.latest or group.newest, version=group.newest.version)
+            for group in page.items
+        ]
+    else:
+        alarms, counts, listed = page.items, [], page.items
+    yield _table(listed, counts, full=full)
+    yield from _note_lines(listed)
     if page.next:
-        click.echo(f"There are more; add --after {page.next}")
+        yield f"There are more; add --after {page.next}"
     if state == "open":
-        for it in [it for it in alarms if it.kind is Kind.RECALL][:1]:
-            rule = (it.rule or "").partition("@")[0]
-            command = next_command(Step.TRIGGER_RULE, rule=rule, twin=it.twin_id)
-            click.echo(f"To finish the recall of {it.twin_id}: `{command}`")
-        if alarms[0].seen_at_us == 0:
-            click.echo("The first row is still being checked. To close it, list again in a minute.")
-            return
-        step, values = sentences.closing_step(alarms[0])
-        command = next_command(step, **values)
-        click.echo(f"To close the first row, and earlier alarms of its twin and name: `{command}`")
+        yield from _next_steps(alarms)
 
 
-def _print_alarms(alarms: list[RaisedAlarm], counts: list[int], *, full: bool) -> None:
+def _next_steps(alarms: Sequence[RaisedAlarm]) -> Iterator[str]:
+    if recall := next((alarm for alarm in alarms if alarm.kind is Kind.RECALL), None):
+        rule = (recall.rule or "").partition("@")[0]
+        command = next_command(Step.TRIGGER_RULE, rule=rule, twin=recall.twin_id)
+        yield f"To finish the recall of {recall.twin_id}: `{command}`"
+    if alarms[0].seen_at_us == 0:
+        yield "The first row is still being checked. To close it, list again in a minute."
+        return
+    step, values = sentences.closing_step(alarms[0])
+    command = next_command(step, **values)
+    yield f"To close the first row, and earlier alarms of its twin and name: `{command}`"
+
+
+def _table(alarms: Sequence[RaisedAlarm], counts: Sequence[int], *, full: bool) -> str:
     columns = ["TWIN", "NAME", "VERSION", "TIME", "VALUE", "RAISED BY"]
-    rows = [_cells(it, full=full) for it in alarms]
+    rows = [_cells(alarm, full=full) for alarm in alarms]
     if counts:
         columns.append("OPEN")
-        rows = [[*row, f"{count:,}"] for row, count in zip(rows, counts, strict=True)]
-    if any(it.closing for it in alarms):
+        for row, count in zip(rows, counts, strict=True):
+            row.append(f"{count:,}")
+    if any(alarm.closing for alarm in alarms):
         columns += ["CLOSED", "BY", "REASON"]
-        rows = [row + _closing_cells(it, full=full) for row, it in zip(rows, alarms, strict=True)]
-    if any(it.episode or sentences.status(it) for it in alarms):
+        for row, alarm in zip(rows, alarms, strict=True):
+            row.extend(_closing_cells(alarm, full=full))
+    if any(alarm.episode or sentences.status(alarm) for alarm in alarms):
         columns += ["FOR", "PEAK", "STATUS"]
-        rows = [row + _episode_cells(it) for row, it in zip(rows, alarms, strict=True)]
-    print_table(columns, rows)
-    notes = [f"{it.name}: {it.explanation}" for it in alarms if it.explanation]
-    notes += [
-        f"{it.twin_id}, {it.name}: {sentences.correction(it)}" for it in alarms if it.correction
-    ]
-    notes += [f"{it.twin_id}, {it.name}: {sentences.custody(it)}" for it in alarms if it.custodians]
-    for note in dict.fromkeys(notes):
-        print_sentence(note)
-    for note in dict.fromkeys(_outdated(it) for it in alarms if it.is_outdated):
-        click.echo(note)
+        for row, alarm in zip(rows, alarms, strict=True):
+            row.extend(_episode_cells(alarm))
+    return table_text(columns, rows)
+
+
+def _note_lines(alarms: Sequence[RaisedAlarm]) -> Iterator[str]:
+    explanations, corrections, custodies = [], [], []
+    for alarm in alarms:
+        if alarm.explanation:
+            explanations.append(f"{alarm.name}: {alarm.explanation}")
+        if alarm.correction:
+            corrections.append(f"{alarm.twin_id}, {alarm.name}: {sentences.correction(alarm)}")
+        if alarm.custodians:
+            custodies.append(f"{alarm.twin_id}, {alarm.name}: {sentences.custody(alarm)}")
+    yield from map(sentence, dict.fromkeys([*explanations, *corrections, *custodies]))
+    yield from dict.fromkeys(_outdated(alarm) for alarm in alarms if alarm.is_outdated)
 
 
 def _outdated(alarm: RaisedAlarm) -> str:

@@ -1,93 +1,25 @@
 """Asks a mirror's database from the command line, with the rights of the user's identity."""
 
-import time
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, closing, contextmanager, suppress
-from dataclasses import dataclass, replace
-from functools import partial
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from dataclasses import replace
 from pathlib import Path
-from typing import Concatenate, Final
+from typing import Final
 
-from twinledger.cli.mirror.options import DEFAULT_DATABASE, Files, require_mirror
+from twinledger.cli.mirror.options import DEFAULT_DATABASE, Files
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import warn_people
 from twinledger.cli.shell.connection import Connection
-from twinledger.cli.shell.output import print_warnings, wants_json
-from twinledger.core.inputs.findings import findings
+from twinledger.cli.shell.output import print_warnings
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.errors import Code, LedgerError
-from twinledger.core.ledger.names import IdentityName, member_of
-from twinledger.mirror.alarms import coverage
-from twinledger.mirror.clock import LedgerClock
+from twinledger.core.ledger.names import IdentityName
 from twinledger.mirror.database.connecting import Database
-from twinledger.mirror.database.position import read_position
-from twinledger.mirror.following.status_file import read_running
-from twinledger.mirror.lake.engine import missing_library
-from twinledger.mirror.lake.manifest import Head, Manifest, lake_errors
-from twinledger.mirror.lake.snapshot import Lake, Snapshot
-from twinledger.mirror.reading.view import LakeAccess, View
-from twinledger.system.warning import warn
+from twinledger.mirror.lake.snapshot import Lake
+from twinledger.mirror.operating.opening import require_mirror
+from twinledger.mirror.operating.reader import MirrorReader, await_height
 
 _NODE_SECONDS_MAX: Final = 5.0
-_LAKE_SECONDS_MAX: Final = 10.0
-_POLL_SECONDS: Final = 0.05
-
-
-@dataclass(frozen=True, slots=True)
-class MirrorReader:
-    """A mirror's database and lake, as one identity may read it.
-
-    `must_be_whole` is as in `View`.
-    """
-
-    database: Database
-    identity: IdentityName
-    lake: Lake
-    must_be_whole: bool = False
-
-    def ask[**Arguments, Answer](
-        self,
-        query: Callable[Concatenate[View, Arguments], Answer],
-        /,
-        *args: Arguments.args,
-        **kwargs: Arguments.kwargs,
-    ) -> Answer:
-        """Returns ``query(view, *args, **kwargs)``, like `Mirror.ask`, and prints its warnings."""
-        # These queries limit their own work.
-        with self.database.reading(None) as snapshot, ExitStack() as stack:
-            view = View.open(snapshot, self.identity, LedgerClock(self.lake.folder.parent).now_us())
-            if view.has_private_series:
-                member = self._lake_head().member or member_of(self.identity)
-                opening = partial(self._open_lake, stack)
-                access = LakeAccess(member, opening, not missing_library(), self.lake.folder.parent)
-                view = View.open(snapshot, self.identity, view.visibility.time_us, access)
-            answer = query(replace(view, must_be_whole=self.must_be_whole), *args, **kwargs)
-        if not wants_json():  # there they are a part of the answer
-            warn(findings("ANSWER_INCOMPLETE", getattr(answer, "warnings", ())))
-        return answer
-
-    def await_alarms(self) -> None:
-        """Waits a moment until the blocks that a running mirror has now show in its alarms."""
-        deadline, height = time.monotonic() + coverage.WAIT_S, None
-        while read_running(self.lake.folder.parent) and time.monotonic() < deadline:
-            if (height := self.ask(coverage.waits_for, height)) is None:
-                return
-            time.sleep(coverage.POLL_S)
-
-    def _lake_head(self) -> Head:
-        """A lake that cannot be opened fails only the questions that need it."""
-        folder = self.lake.folder
-        with suppress(LedgerError), lake_errors(folder), closing(Manifest(folder)) as manifest:
-            return manifest.head
-        return Head()
-
-    def _open_lake(self, stack: ExitStack, view: View) -> Snapshot:
-        """Waits a while for the segments of a view's height. The rest are among the gaps."""
-        deadline = time.monotonic() + _LAKE_SECONDS_MAX
-        while self._lake_head().height < view.height:
-            if read_running(self.lake.folder.parent) is None or time.monotonic() > deadline:
-                break
-            time.sleep(_POLL_SECONDS)
-        return stack.enter_context(self.lake.snapshot(view.connection, view.visibility.time_us))
 
 
 @contextmanager
@@ -105,7 +37,9 @@ def mirror_reader(
                 raise LedgerError(Code.ANSWER_INCOMPLETE, lag)
             print_warnings([f"{lag}."])
         with closing(Lake(database, files.folder)) as lake:
-            yield MirrorReader(database, IdentityName(identity.name), lake, must_be_whole)
+            yield MirrorReader(
+                database, IdentityName(identity.name), lake, warn_people, must_be_whole
+            )
 
 
 def _require_mirror(database: Database, files: Files, connection: Connection) -> None:
@@ -128,12 +62,7 @@ def _await_mirror(database: Database, files: Files, connection: Connection) -> s
         height = replace(connection, timeout_seconds=seconds).run(lambda ledger: ledger.catch_up())
     except LedgerError as error:
         return f"the mirror may lack the newest blocks. {error.summary.removesuffix('.')}"
-    deadline = time.monotonic() + connection.timeout_seconds
-    while True:
-        with database.reading() as snapshot:
-            reached = read_position(snapshot).height or 0
-        if reached >= height:
-            return None
-        if read_running(files.folder) is None or time.monotonic() > deadline:
-            return f"the mirror has {reached:,} of the ledger's {height:,} blocks"
-        time.sleep(_POLL_SECONDS)
+    reached = await_height(database, files.folder, height, connection.timeout_seconds)
+    if reached < height:
+        return f"the mirror has {reached:,} of the ledger's {height:,} blocks"
+    return None

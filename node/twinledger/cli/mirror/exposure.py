@@ -1,28 +1,28 @@
 """`twinledger alarm time` and `alarm episodes`: when and for how long a rule's condition held."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import click
 
-from twinledger.cli.mirror.asking import MirrorReader, mirror_reader
+from twinledger.cli.mirror.asking import mirror_reader
 from twinledger.cli.mirror.options import Files, mirror_options
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.arguments import escaping, time_of
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import partial_option
 from twinledger.cli.shell.output import (
-    print_json,
-    print_sentence,
-    print_table,
+    sentence,
+    table_text,
     time_text,
-    wants_json,
 )
 from twinledger.core.ledger.escapes import escape_twin_id
 from twinledger.core.ledger.names import member_of
 from twinledger.mirror.alarms import exposure, sentences
 from twinledger.mirror.alarms.answers import Spell
+from twinledger.mirror.operating.reader import MirrorReader
 from twinledger.mirror.reading.custody import Holder
 from twinledger.mirror.reading.holding import Holding
 from twinledger.mirror.reading.paging import PAGE_MAX
@@ -70,7 +70,7 @@ twinledger alarm time maker/cold --group-by custodian --devnet D
 @click.option("--owned-by", metavar="MEMBER", help="Only the times in which this member was owner.")
 @click.option(
     "--group-by",
-    type=click.Choice([each.value for each in Holder]),
+    type=click.Choice([holder.value for holder in Holder]),
     help="Add up the times of each custodian or owner apart.",
 )
 @_period_options
@@ -78,7 +78,7 @@ twinledger alarm time maker/cold --group-by custodian --devnet D
 @mirror_options
 def time(
     rule: str, connection: Connection, files: Files, *, is_partial: bool, **wanted: Any
-) -> None:
+) -> Answer:
     """Adds up for how long the condition of a RULE held, for each twin that it binds.
 
     It goes by the corrected readings and their own times, and counts episodes that are too short
@@ -89,37 +89,41 @@ def time(
     with mirror_reader(connection, files, must_be_whole=not is_partial) as mirror:
         mirror.await_alarms()
         answer = mirror.ask(exposure.time_out_of_range, _full_name(mirror, rule), **wanted)
-    if wants_json():
-        print_json(answer)
-        return
-    print_sentence(answer.summary)
-    group = [it.upper() for it in [wanted["holding"].group_by] if it]
-    if answer.members and not wanted["after"]:
+    lines = _time_lines(answer, wanted["holding"].group_by, is_first_page=not wanted["after"])
+    return Answer(answer, lines, is_bare=True)
+
+
+def _time_lines(
+    answer: exposure.Exposure, group_by: str | None, *, is_first_page: bool
+) -> Iterator[str]:
+    yield sentence(answer.summary)
+    group = [group_by.upper()] if group_by else []
+    if answer.members and is_first_page:
         sums = [
             (
-                it.member,
-                sentences.minutes(it.held_us),
-                f"{it.affected} of {it.twins}",
-                it.remarks or None,
+                total.member,
+                sentences.minutes(total.held_us),
+                f"{total.affected} of {total.twins}",
+                total.remarks or None,
             )
-            for it in answer.members
+            for total in answer.members
         ]
-        print_table((*group, "MINUTES", "TWINS", "REMARKS"), sums)
-        click.echo()
+        yield table_text((*group, "MINUTES", "TWINS", "REMARKS"), sums)
+        yield ""
     if answer.items:
         rows = [
             (
-                it.twin_id,
-                *[it.member] * len(group),
-                sentences.minutes(it.held_us),
-                it.episodes,
-                it.remarks or None,
+                item.twin_id,
+                *([item.member] if group else []),
+                sentences.minutes(item.held_us),
+                item.episodes,
+                item.remarks or None,
             )
-            for it in answer.items
+            for item in answer.items
         ]
-        print_table(("TWIN", *group, "MINUTES", "EPISODES", "REMARKS"), rows)
+        yield table_text(("TWIN", *group, "MINUTES", "EPISODES", "REMARKS"), rows)
     if answer.next:
-        click.echo(f"There are more; add --after {answer.next}")
+        yield f"There are more; add --after {answer.next}"
 
 
 @exampled_command(example="twinledger alarm episodes cold box-5 --from now-7d --devnet D")
@@ -127,7 +131,9 @@ def time(
 @twin_argument
 @_period_options
 @mirror_options
-def episodes(rule: str, twin_id: str, connection: Connection, files: Files, **wanted: Any) -> None:
+def episodes(
+    rule: str, twin_id: str, connection: Connection, files: Files, **wanted: Any
+) -> Answer:
     """Lists the stretches in which the condition of a RULE held for a TWIN, the newest first.
 
     Stretches that were not checked are listed too. It reads the database of your member's mirror
@@ -136,21 +142,20 @@ def episodes(rule: str, twin_id: str, connection: Connection, files: Files, **wa
     with mirror_reader(connection, files) as mirror:
         mirror.await_alarms()
         page = mirror.ask(exposure.episodes, _full_name(mirror, rule), twin_id, **wanted)
-    if wants_json():
-        print_json(page)
-    elif page.items:
-        print_table(("START", "END", "MINUTES", "PEAK", "REMARKS"), map(_cells, page.items))
+    if page.items:
+        lines = [
+            table_text(("START", "END", "MINUTES", "PEAK", "REMARKS"), map(_cells, page.items))
+        ]
         if page.next:
-            click.echo(f"There are more; add --after {page.next}")
+            lines.append(f"There are more; add --after {page.next}")
     else:
-        click.echo("Not all was checked." if page.warnings else "No reading met the condition.")
+        lines = ["Not all was checked." if page.warnings else "No reading met the condition."]
+    return Answer(page, lines, is_bare=True)
 
 
-def _cells(it: Spell) -> tuple[object, ...]:
-    period = time_text(it.start_us or None), time_text(it.end_us)
-    figures = (
-        (None, None)
-        if it.not_checked
-        else (sentences.minutes(it.held_us), sentences.peak(it) or None)
-    )
-    return *period, *figures, sentences.remarks(it) or None
+def _cells(spell: Spell) -> tuple[object, ...]:
+    minutes = peak = None
+    if not spell.not_checked:
+        minutes, peak = sentences.minutes(spell.held_us), sentences.peak(spell) or None
+    period = time_text(spell.start_us or None), time_text(spell.end_us)
+    return *period, minutes, peak, sentences.remarks(spell) or None

@@ -29,13 +29,13 @@ def _behind(code: Code, detail: str, files: Files) -> LedgerError:
     return LedgerError(code, detail, message=message, next_step=advice)
 
 
-def run_job[Answer](
+def run_job[Result](
     connection: Connection,
     files: Files,
-    work: Callable[[View, OnProgress], Answer],
+    work: Callable[[View, OnProgress], Result],
     *,
     awaits_alarms: bool = False,
-) -> Answer:
+) -> Result:
     """Returns ``work(view, progress)`` with the user's rights, however long that takes.
 
     While a running mirror is replaying a height that the work needs, the work is started again.

@@ -17,14 +17,11 @@ from twinledger.cli.mirror.options import (
     logins_option,
     with_variables,
 )
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.output import (
-    print_fields,
-    print_json,
-    print_table,
-    print_warnings,
-    wants_json,
-    warnings_json,
+    fields_text,
+    table_text,
 )
 from twinledger.devnet.layout import key_path
 from twinledger.portal.signing import keys
@@ -74,7 +71,7 @@ twinledger mirror login add grafana utility/dashboard --generate
 @sign_option
 @click.option("--replace", is_flag=True, help="Change a login that exists; its sessions end.")
 @file_options
-def add(name: str, identity: str, generate: bool, sign: bool, replace: bool, path: Path) -> None:
+def add(name: str, identity: str, generate: bool, sign: bool, replace: bool, path: Path) -> Answer:
     """Adds the login NAME, which sees what the identity MEMBER/NAME may read.
 
     It asks for a password of at least 12 characters, or without a terminal takes the first line of
@@ -84,29 +81,31 @@ def add(name: str, identity: str, generate: bool, sign: bool, replace: bool, pat
     password = logins.generate_password() if generate else _given_password(name)
     entry = logins.add(path, name, identity, password, replace=replace, signs=sign)
     fields = {"name": name, "identity": identity, "signs": sign, "file": str(path)}
-    print_entry(fields | {"password": password} if generate else fields, key_warnings(path, entry))
+    return entry_answer(
+        fields | {"password": password} if generate else fields, key_warnings(path, entry)
+    )
 
 
 @login.command("list", example="twinledger mirror login list")
 @file_options
-def list_logins(path: Path) -> None:
+def list_logins(path: Path) -> Answer:
     """Lists the logins, and the identity that each stands for."""
-    rows = [each for each in logins.read(path).values() if not each.is_token]
-    if wants_json():
-        print_json([{"name": it.name, "identity": it.identity, "signs": it.signs} for it in rows])
-    elif rows:
-        cells = [(it.name, it.identity, yes_or_no(it.signs)) for it in rows]
-        print_table(["name", "identity", "signs"], cells)
-    else:
-        click.echo(f"There are no logins in {path}.")
+    entries = [entry for entry in logins.read(path).values() if not entry.is_token]
+    record = [
+        {"name": entry.name, "identity": entry.identity, "signs": entry.signs} for entry in entries
+    ]
+    rows = [(entry.name, entry.identity, yes_or_no(entry.signs)) for entry in entries]
+    if not rows:
+        return Answer(record, f"There are no logins in {path}.")
+    return Answer(record, table_text(["name", "identity", "signs"], rows))
 
 
 @login.command(example="twinledger mirror login remove ana")
 @click.argument("name")
 @file_options
-def remove(name: str, path: Path) -> None:
+def remove(name: str, path: Path) -> Answer:
     """Removes a login. Its sessions, open pages and streams end."""
-    print_entry({"removed": name, "identity": logins.remove(path, name).identity})
+    return entry_answer({"removed": name, "identity": logins.remove(path, name).identity})
 
 
 def _given_password(name: str) -> str:
@@ -128,21 +127,17 @@ def yes_or_no(flag: object) -> str:
 def key_warnings(path: Path, entry: Login) -> list[str]:
     """Returns a warning if a login signs, and its key is not where a mirror looks by default."""
     folder = Path(os.environ.get(KEYS_VARIABLE) or path.parent / keys.DEFAULT_FOLDER)
-    file, devnet = (
-        folder / keys.file_name(entry.identity),
-        click.get_current_context().params["devnet"],
-    )
+    file = folder / keys.file_name(entry.identity)
+    devnet = click.get_current_context().params["devnet"]
     if not entry.signs or file.exists() or (devnet and key_path(devnet, entry.identity).exists()):
         return []
     return [f"Nothing is signed for it until {file} exists, or that file in the mirror's --keys."]
 
 
-def print_entry(fields: Mapping[str, object], warnings: Sequence[str] = ()) -> None:
-    """Prints the fields of a login or token."""
-    if wants_json():
-        print_json({**fields, **warnings_json(warnings)})
-    else:
-        print_fields(
-            (name, yes_or_no(it) if isinstance(it, bool) else it) for name, it in fields.items()
-        )
-        print_warnings(warnings)
+def entry_answer(fields: Mapping[str, object], warnings: Sequence[str] = ()) -> Answer:
+    """Returns the answer that shows the fields of a login or token."""
+    rows = [
+        (name, yes_or_no(value) if isinstance(value, bool) else value)
+        for name, value in fields.items()
+    ]
+    return Answer(fields, fields_text(rows), warnings)

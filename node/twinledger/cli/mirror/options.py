@@ -21,7 +21,6 @@ from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.system.credentials.profile import Profile
 
 if TYPE_CHECKING:
-    from twinledger.mirror.database.connecting import Database
     from twinledger.mirror.following.link import Source
 
 DATABASE_VARIABLE: Final = "TWINLEDGER_MIRROR_DATABASE"
@@ -129,18 +128,3 @@ def source_of(connection: Connection) -> Source:
     seconds = None if given is ParameterSource.DEFAULT else connection.timeout_seconds
     profile = functools.partial(Profile.load, file)
     return Source(profile, target.identity, connection.node, target.file, seconds)
-
-
-def require_mirror(database: Database, chain_id: bytes) -> None:
-    """Raises unless the database answers, and a mirror of this chain has run on it."""
-    from twinledger.mirror.database.position import identify
-
-    try:
-        with database.reading(any_version=True) as snapshot:
-            stored_chain = identify(snapshot, database.name, any_version=True)
-    except LedgerError as error:
-        if error.code is not Code.MIRROR_NOT_READY:
-            raise
-        raise LedgerError(Code.CONFIG_INVALID, f"no mirror has run here: {error.detail}") from None
-    if stored_chain != chain_id.hex():
-        raise LedgerError(Code.DATABASE_OF_OTHER_CHAIN, database.name)

@@ -1,23 +1,22 @@
 """`twinledger prediction`: lists and scores predictions from a mirror's database."""
 
 from collections import Counter
+from collections.abc import Iterator
 from datetime import timedelta
 
 import click
 
 from twinledger.cli.mirror.asking import mirror_reader
 from twinledger.cli.mirror.options import Files, mirror_options
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.arguments import escaping
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import partial_option
 from twinledger.cli.shell.output import (
-    print_answer,
-    print_fields,
-    print_json,
-    print_warnings,
-    wants_json,
+    fields_text,
+    warning_lines,
 )
 from twinledger.core.ledger.escapes import escape_twin_id, with_own_names
 from twinledger.core.ledger.untrusted import printable
@@ -43,16 +42,12 @@ def prediction() -> None:
 @prediction.command("list", example="twinledger prediction list tank-1 --devnet D")
 @twin_argument
 @mirror_options
-def list_predictors(twin_id: str, connection: Connection, files: Files) -> None:
+def list_predictors(twin_id: str, connection: Connection, files: Files) -> Answer:
     """Lists the twins that hold predictions about a twin."""
     with mirror_reader(connection, files) as mirror:
         answer = mirror.ask(queries.predictors, twin_id)
-    print_answer(
-        answer,
-        with_own_names(
-            "\n".join(answer.predictors) or f"{twin_id} has no predictor that you may read."
-        ),
-    )
+    text = "\n".join(answer.predictors) or f"{twin_id} has no predictor that you may read."
+    return Answer(answer, with_own_names(text), is_bare=True)
 
 
 @prediction.command(example="twinledger prediction score tank-1.level --devnet D")
@@ -69,28 +64,29 @@ def list_predictors(twin_id: str, connection: Connection, files: Files) -> None:
 @mirror_options
 def score(
     predictor: str, limit: int, connection: Connection, files: Files, *, is_partial: bool
-) -> None:
+) -> Answer:
     """Shows how well a predictor has done.
 
     Only outcomes that reached the ledger after their prediction count; the others are hindsight.
     """
     with mirror_reader(connection, files, must_be_whole=not is_partial) as mirror:
         card = mirror.ask(queries.score, predictor, limit=limit)
-    if wants_json():
-        print_json(card)
-        return
-    print_fields([*_sources(card), *(_figures(card) if card.readable else ())])
-    warnings = {
-        "you may not read what happened, so nothing is compared.": not card.readable,
-        f"{card.skipped:,} left out: with other terms, or not valid.": card.skipped,
-        "older predictions, or some samples, are left out.": not card.complete,
-    }
-    print_warnings(text for text, applies in warnings.items() if applies)
+    fields = [*_sources(card), *(_figures(card) if card.readable else ())]
+    return Answer(card, fields_text(fields), remarks=warning_lines(_gaps(card)), is_bare=True)
+
+
+def _gaps(card: Scorecard) -> Iterator[str]:
+    if not card.readable:
+        yield "you may not read what happened, so nothing is compared."
+    if card.skipped:
+        yield f"{card.skipped:,} left out: with other terms, or not valid."
+    if not card.complete:
+        yield "older predictions, or some samples, are left out."
 
 
 def _sources(card: Scorecard) -> list[tuple[str, str]]:
     newest, target = card.predictions[0], card.target
-    checks = Counter(each.input_check for each in card.predictions)
+    checks = Counter(predicted.input_check for predicted in card.predictions)
     return [
         (
             target.kind.value,

@@ -14,7 +14,6 @@ import click
 from twinledger.cli.mirror.options import Files
 from twinledger.cli.shell.connection import Connection
 from twinledger.client import Code, LedgerError, Proof, Question, TrustedHead, proofs
-from twinledger.client.internal.reading import proven_content, with_opened
 from twinledger.system.files.extras import needing_extra
 
 Ask = Callable[[Question], Proof]
@@ -61,7 +60,9 @@ def prove_at_any_age(
     """
     request = partial(answer, question)
     try:
-        return request(lambda each: connection.run(lambda it: it.prove(each, trusted=trusted)))
+        return request(
+            lambda part: connection.run(lambda ledger: ledger.prove(part, trusted=trusted))
+        )
     except LedgerError as error:
         if error.code is not Code.PRUNED:
             raise
@@ -85,7 +86,7 @@ def _from_mirror(
 ) -> Proof:
     from twinledger.cli.mirror.jobs import run_job
     from twinledger.mirror.past.progress import OnProgress
-    from twinledger.mirror.past.questions import PermittedProver
+    from twinledger.mirror.past.questions import PermittedProver, with_content
     from twinledger.mirror.reading.view import View
 
     click.echo("The nodes no longer keep that block, so the mirror proves it.", err=True)
@@ -99,17 +100,10 @@ def _from_mirror(
 
         def ask(question: Question) -> Proof:
             proof = prover.prove(question)
-            return _opened(proof, connection) if question.opens else proof
+            if question.opens:
+                return connection.run(lambda ledger: with_content(ledger, proof))
+            return proof
 
         return request(ask)
 
     return run_job(connection, files, work)
-
-
-def _opened(proof: Proof, connection: Connection) -> Proof:
-    """Adds the private value, or the file's hashes, which only nodes hold."""
-    reference = proven_content(proof).reference
-    (opened,) = connection.run(lambda ledger: ledger.content.open([reference]))
-    if opened.error is not None:
-        raise opened.error
-    return with_opened(proof, opened)

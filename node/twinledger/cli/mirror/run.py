@@ -1,12 +1,13 @@
-"""`twinledger mirror run`."""
+"""`twinledger mirror run`: turns the options into settings, and runs the portal with them."""
 
 import asyncio
 import os
 import shlex
 import sys
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -37,6 +38,36 @@ from twinledger.server.logs import configure_logs
 from twinledger.system.files import platform
 from twinledger.system.files.extras import production_refused
 from twinledger.system.files.user_files import errors_naming
+
+if TYPE_CHECKING:
+    from twinledger.mirror.following.link import Source
+
+
+@dataclass(frozen=True, slots=True)
+class _Options:
+    """The options of `run`, which its help describes."""
+
+    listen: str
+    probes: str | None
+    tls_certificate: Path | None
+    tls_key: Path | None
+    is_open: bool
+    require_login: bool
+    public_url: str | None
+    sso: Path | None
+    logins: Path | None
+    allow_origin: tuple[str, ...]
+    sign: bool
+    keys: Path | None
+    allow_admin_key: tuple[str, ...]
+    webhooks: Path | None
+    access_log: Path | None
+    no_triggers: bool
+    copy_when_behind: bool
+    lake: str | None
+    lake_every: int
+    sql_keep: str | None
+    series_quota_mib: int | None
 
 
 @exampled_command(example="twinledger mirror run --profile auditor.toml", json=False)
@@ -141,31 +172,7 @@ from twinledger.system.files.user_files import errors_naming
     help="The room for the private samples of each other member, and for their alarms."
     " [default: a quarter of the disk]",
 )
-def run(
-    connection: Connection,
-    files: Files,
-    listen: str,
-    probes: str | None,
-    tls_certificate: Path | None,
-    tls_key: Path | None,
-    is_open: bool,
-    require_login: bool,
-    public_url: str | None,
-    sso: Path | None,
-    logins: Path | None,
-    allow_origin: tuple[str, ...],
-    sign: bool,
-    keys: Path | None,
-    allow_admin_key: tuple[str, ...],
-    webhooks: Path | None,
-    access_log: Path | None,
-    no_triggers: bool,
-    copy_when_behind: bool,
-    lake: str | None,
-    lake_every: int,
-    sql_keep: str | None,
-    series_quota_mib: int | None,
-) -> None:
+def run(connection: Connection, files: Files, **given: Any) -> None:
     """Runs a mirror until it receives SIGTERM or Ctrl-C.
 
     It follows the node of its identity's member, or the one that --node names, and no other. The
@@ -181,28 +188,48 @@ def run(
     A variable such as TWINLEDGER_MIRROR__TLS_KEY, with two underscores, stands in for an option.
     """
     require_known_variables()
-    probes_address = _probes_address(probes)
-    settings = Settings(
-        listen,
-        logins or files.folder / LOGINS_FILE,
-        tls_certificate,
-        tls_key,
-        require_login,
-        allow_origin,
-        public_url=None if public_url is None else PublicUrl.parse(public_url),
-        sso=sso,
-        is_open=is_open,
-    )
+    options = _Options(**given)
+    probes = _probes_address(options.probes)
+    settings = _web_settings(options, files)
     _require_linux_if_reachable(settings)
     source = source_of(connection)
-    signing = _signing_keys(connection, files, sign, keys, allow_admin_key)
-    settings = _with_login_rule(settings, connection, files, signing)
-    if sign:  # imports keep notes, and a service or a container has no home to write to
+    keys = _signing_keys(connection, files, options.sign, options.keys, options.allow_admin_key)
+    settings = _with_login_rule(settings, connection, files, keys)
+    _serve(source, files, settings, probes, keys, options)
+
+
+def _web_settings(options: _Options, files: Files) -> Settings:
+    return Settings(
+        options.listen,
+        options.logins or files.folder / LOGINS_FILE,
+        options.tls_certificate,
+        options.tls_key,
+        options.require_login,
+        options.allow_origin,
+        public_url=None if options.public_url is None else PublicUrl.parse(options.public_url),
+        sso=options.sso,
+        is_open=options.is_open,
+    )
+
+
+def _serve(
+    source: "Source",
+    files: Files,
+    settings: Settings,
+    probes: tuple[str, int] | None,
+    keys: Keys | None,
+    options: _Options,
+) -> None:
+    access_file = options.access_log
+    if options.sign:
+        access_file = access_file or files.folder / ACCESS_FILE
+        # Imports keep notes, and a service or a container has no home to write to.
         os.environ.setdefault("XDG_STATE_HOME", str(files.folder))
     from twinledger.cli.mirror.iceberg import lake_settings
     from twinledger.portal import running  # slow to import
 
-    tables = lake_settings(files.folder, lake, lake_every, sql_keep)
+    tables = lake_settings(files.folder, options.lake, options.lake_every, options.sql_keep)
+    quota_mib = options.series_quota_mib
     configure_logs(source.identity.name, "info", hides_error_texts=True)
     mirror = running.run(
         source,
@@ -210,14 +237,14 @@ def run(
         files.database,
         settings,
         partial(_announce, settings, files.folder),
-        probes_address,
-        sends_triggers=not no_triggers,
-        copies_when_behind=copy_when_behind,
-        keys=signing,
-        webhooks_file=webhooks,
-        access_file=access_log or (files.folder / ACCESS_FILE if sign else None),
+        probes,
+        sends_triggers=not options.no_triggers,
+        copies_when_behind=options.copy_when_behind,
+        keys=keys,
+        webhooks_file=options.webhooks,
+        access_file=access_file,
         lake=tables,
-        series_quota_bytes=None if series_quota_mib is None else series_quota_mib << 20,
+        series_quota_bytes=None if quota_mib is None else quota_mib << 20,
     )
     asyncio.run(mirror)
 

@@ -5,9 +5,9 @@ from functools import partial
 
 import click
 
+from twinledger.cli.shell.answers import Answer, for_programs
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.client import Ledger
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.heads.checkpoint import head_of, origin_of
@@ -24,7 +24,7 @@ twinledger mirror tiles-token utility-1 --profile auditor.toml
 )
 @click.argument("node_id", metavar="NODE")
 @connection_options
-def tiles_token(node_id: str, connection: Connection) -> None:
+def tiles_token(node_id: str, connection: Connection) -> Answer:
     """Prints a short-lived pass (token) for reading the ledger's log from a mirror.
 
     Outside monitoring programs read that log to check that the ledger only ever grows
@@ -42,18 +42,11 @@ def tiles_token(node_id: str, connection: Connection) -> None:
         raise LedgerError(Code.NO_SUCH_NODE, f"{node_id}; the profile names {', '.join(known)}")
     now_us = time.time_ns() // 1000
     token = bearer_token(identity, trusted.chain_id, node_id, TILES_METHOD, now_us)
-    if not wants_json():
-        click.echo(token)
-        return
-    origin, log_key = connection.run(partial(_log, node_id))
-    print_json(
-        {
-            "token": token,
-            "expires_at_us": now_us + LIFETIME_US,
-            "origin": origin,
-            "vkey": verifier_key(origin, log_key),
-        }
-    )
+    record = {"token": token, "expires_at_us": now_us + LIFETIME_US}
+    if log := for_programs(lambda: connection.run(partial(_log, node_id))):
+        origin, log_key = log
+        record |= {"origin": origin, "vkey": verifier_key(origin, log_key)}
+    return Answer(record, token, is_bare=True)
 
 
 async def _log(node_id: str, ledger: Ledger) -> tuple[str, bytes]:

@@ -6,14 +6,15 @@ from pathlib import Path
 import click
 
 from twinledger.cli.mirror.logins import (
+    entry_answer,
     file_options,
     key_warnings,
-    print_entry,
     sign_option,
     yes_or_no,
 )
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.output import print_json, print_table, wants_json
+from twinledger.cli.shell.output import table_text
 from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.limits import DAY_US
 from twinledger.portal.web import logins
@@ -36,7 +37,9 @@ def token() -> None:
 @click.option("--days", type=click.IntRange(1, 36_500), help="Let it expire after so many days.")
 @click.option("--replace", is_flag=True, help="Revoke the token of this name, and make a new one.")
 @file_options
-def add(name: str, identity: str, sign: bool, days: int | None, replace: bool, path: Path) -> None:
+def add(
+    name: str, identity: str, sign: bool, days: int | None, replace: bool, path: Path
+) -> Answer:
     """Makes the token NAME for the identity MEMBER/NAME, and prints it this once.
 
     Without --sign it only reads.
@@ -45,32 +48,33 @@ def add(name: str, identity: str, sign: bool, days: int | None, replace: bool, p
     entry, text = logins.add_token(
         path, name, identity, signs=sign, expires_at_us=expires_at_us, replace=replace
     )
-    print_entry(_fields(entry) | {"file": str(path), "token": text}, key_warnings(path, entry))
+    return entry_answer(
+        _fields(entry) | {"file": str(path), "token": text}, key_warnings(path, entry)
+    )
 
 
 @token.command("list", example="twinledger mirror token list")
 @file_options
-def list_tokens(path: Path) -> None:
+def list_tokens(path: Path) -> Answer:
     """Lists the tokens by name. The tokens themselves are stored nowhere."""
-    rows = [_fields(each) for each in logins.read(path).values() if each.is_token]
-    if wants_json():
-        print_json(rows)
-    elif rows:
-        cells = [
-            (it["name"], it["identity"], yes_or_no(it["signs"]), it["expires"] or "never")
-            for it in rows
-        ]
-        print_table(["name", "identity", "signs", "expires"], cells)
-    else:
-        click.echo(f"There are no tokens in {path}.")
+    tokens = [_fields(entry) for entry in logins.read(path).values() if entry.is_token]
+    rows = [
+        (entry["name"], entry["identity"], yes_or_no(entry["signs"]), entry["expires"] or "never")
+        for entry in tokens
+    ]
+    if not rows:
+        return Answer(tokens, f"There are no tokens in {path}.")
+    return Answer(tokens, table_text(["name", "identity", "signs", "expires"], rows))
 
 
 @token.command(example="twinledger mirror token remove erp")
 @click.argument("name")
 @file_options
-def remove(name: str, path: Path) -> None:
+def remove(name: str, path: Path) -> Answer:
     """Revokes a token. Its streams end, and nothing more is signed for it."""
-    print_entry({"removed": name, "identity": logins.remove(path, name, is_token=True).identity})
+    return entry_answer(
+        {"removed": name, "identity": logins.remove(path, name, is_token=True).identity}
+    )
 
 
 def _fields(entry: Login) -> dict[str, str | bool | None]:

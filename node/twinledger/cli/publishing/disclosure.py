@@ -3,9 +3,13 @@
 from collections.abc import Sequence
 from typing import Final
 
+import click
+
 from twinledger.cli.publishing.site import Site
 from twinledger.cli.shell import output
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import narrate
+from twinledger.cli.shell.output import sentence
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.escapes import path_name
 from twinledger.core.ledger.untrusted import legible_quote
@@ -143,11 +147,13 @@ def parts_text(parts: PartRelationship) -> str:
 
 
 def confirm(lines: Sequence[str], question: str, *, yes: bool) -> None:
-    """Prints the lines on standard error and asks; raises unless the answer is yes."""
-    for line in lines:
-        output.print_sentence(line, err=True)
-    if not yes:
-        output.confirm(question, "changed")
+    """Shows the lines on standard error and asks; raises unless the answer is yes."""
+    if yes:
+        narrate(map(sentence, lines), err=True)
+        return
+    for line in lines:  # whoever is asked must see them, even with --json
+        click.echo(sentence(line), err=True)
+    output.confirm(question, "changed")
 
 
 def _value_text(value: PublishedValue) -> str:

@@ -5,19 +5,20 @@ from typing import Any, Final
 import click
 
 from twinledger.cli.mirror.options import Files, mirror_options
-from twinledger.cli.publishing import bought, disclosure
+from twinledger.cli.publishing import disclosure
 from twinledger.cli.publishing.shared import (
     content_options,
     require_room,
     with_conditions,
     yes_option,
 )
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.output import print_json, print_sentence, wants_json
+from twinledger.cli.shell.output import sentence
 from twinledger.client import Ledger
 from twinledger.core.ledger.escapes import path_name
-from twinledger.portal.public import settings
+from twinledger.portal.public import bought, settings
 from twinledger.portal.public.label_choice import LabelChoice
 from twinledger.portal.public.settings import Publication, PublicSettings
 
@@ -46,7 +47,7 @@ def labels(
     yes: bool,
     connection: Connection,
     files: Files,
-) -> None:
+) -> Answer:
     """Chooses what the labels show that former owners printed for your twins of MODEL.
 
     Such a label leads to the former owner's site, which shows only the twin's id until you choose.
@@ -57,8 +58,8 @@ def labels(
         raise click.UsageError("give a MODEL with --values; or neither, to list your choice")
     if not model:
         choice = connection.run_up_to_date(bought.read_choice).choice
-        _print(choice, {}, choice_lines(choice) or ["The labels of former owners show no values."])
-        return
+        lines = choice_lines(choice) or ["The labels of former owners show no values."]
+        return Answer(choice_json(choice), map(sentence, lines), is_bare=True)
     require_room(values, parts + incoming_parts)
 
     async def read(ledger: Ledger) -> tuple[str, bought.StoredChoice, Publication]:
@@ -73,9 +74,10 @@ def labels(
     new = stored.choice.publishing(chosen).changed(withdrawn=withdrawn)
     lines = disclosure.labels_announcement(company, chosen, stored.choice.publication(chosen.model))
     lines += [] if own else [_OWN_MIRROR]
-    disclosure.confirm([] if yes and wants_json() else lines, "Publish?", yes=yes)
+    disclosure.confirm(lines, "Publish?", yes=yes)
     connection.run(lambda ledger: bought.write_choice(ledger, stored, new))
-    _print(new, {"discloses": [line.strip() for line in lines]}, choice_lines(new))
+    record = choice_json(new) | {"discloses": [line.strip() for line in lines]}
+    return Answer(record, map(sentence, choice_lines(new)), is_bare=True)
 
 
 def _own_settings(connection: Connection, files: Files, company: str) -> PublicSettings | None:
@@ -88,11 +90,11 @@ def _own_settings(connection: Connection, files: Files, company: str) -> PublicS
 def choice_lines(choice: LabelChoice) -> list[str]:
     """Returns a sentence for each model in a choice, and one for its withdrawn twins."""
     lines = []
-    for each in choice.publications:
-        content = [path_name(key.removeprefix("reported/")) for key in each.values]
-        content += [f"parts under {disclosure.parts_text(it)}" for it in each.parts]
+    for chosen in choice.publications:
+        content = [path_name(key.removeprefix("reported/")) for key in chosen.values]
+        content += [f"parts under {disclosure.parts_text(parts)}" for parts in chosen.parts]
         lines.append(
-            f"Labels that former owners printed for {each.model} show {', '.join(content)}."
+            f"Labels that former owners printed for {chosen.model} show {', '.join(content)}."
         )
     if lines and choice.withdrawn:
         lines.append(f"They show nothing of {', '.join(sorted(choice.withdrawn))}.")
@@ -102,11 +104,3 @@ def choice_lines(choice: LabelChoice) -> list[str]:
 def choice_json(choice: LabelChoice) -> dict[str, Any]:
     """Returns a choice's `publications` and `withdrawn`."""
     return choice.model_dump(mode="json", exclude={"version"})
-
-
-def _print(choice: LabelChoice, more: dict[str, Any], lines: list[str]) -> None:
-    if wants_json():
-        print_json(choice_json(choice) | more)
-        return
-    for line in lines:
-        print_sentence(line)

@@ -1,5 +1,6 @@
 """`twinledger publish`: chooses what the public pages show, and where they are."""
 
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -12,19 +13,20 @@ from twinledger.cli.publishing.former_labels import choice_json, choice_lines, l
 from twinledger.cli.publishing.preview import preview
 from twinledger.cli.publishing.shared import (
     content_options,
-    report,
     require_room,
+    site_answer,
     with_conditions,
     yes_option,
 )
 from twinledger.cli.publishing.site import Site, address_warnings
 from twinledger.cli.publishing.withdrawing import withdraw
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import (
-    print_table,
-    wants_json,
+    sentence,
+    table_text,
 )
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.errors import LedgerError
@@ -33,6 +35,7 @@ from twinledger.core.ledger.json_form import to_json
 from twinledger.core.proofs.wording.phrases import plural
 from twinledger.portal.public import addresses, choosing
 from twinledger.portal.public.label_choice import LabelChoice, choice_of
+from twinledger.portal.public.settings import Publication
 from twinledger.portal.web.tls import server_context
 
 
@@ -72,7 +75,7 @@ def add(
     yes: bool,
     connection: Connection,
     files: Files,
-) -> None:
+) -> Answer:
     """Publishes values of all your twins of MODEL, or replaces the earlier choice for it.
 
     MODEL is one version of a model, or a free label. Other versions, and models that extend it, are
@@ -86,53 +89,68 @@ def add(
         new = old.publishing(with_conditions(chosen, conditions))
         reach = mirror.ask(choosing.reach, new, chosen)
     lines = disclosure.announcement(reach, old, new)
-    disclosure.confirm([] if yes and wants_json() else lines, "Publish?", yes=yes)
+    disclosure.confirm(lines, "Publish?", yes=yes)
     warnings = site.save(new) + disclosure.gap_warnings(site, reach)
     text = (
         f"Published {chosen.model}. For a twin's address and label: {site.step(Step.PRINT_LABEL)}"
     )
     content = to_json(reach) | {"discloses": [line.strip() for line in lines]}
-    report(site, new, content, text, warnings, is_new=True)
+    return site_answer(site, new, content, [sentence(text)], warnings, is_new=True)
 
 
 @publish.command("list", example="twinledger publish list")
 @mirror_options
-def list_publications(connection: Connection, files: Files) -> None:
+def list_publications(connection: Connection, files: Files) -> Answer:
     """Lists what is public, and says whether the pages are being served."""
     site = Site.open(connection, files)
     current, reaches = site.stored, []
     on_labels = LabelChoice()
     if current and current.publications:
         with site.reader() as mirror:
-            reaches = [mirror.ask(choosing.reach, current, each) for each in current.publications]
+            reaches = [
+                mirror.ask(choosing.reach, current, chosen) for chosen in current.publications
+            ]
             on_labels = mirror.ask(choice_of, site.company)
     else:
         with suppress(LedgerError), site.reader() as mirror:  # it may not have run yet
             on_labels = mirror.ask(choice_of, site.company)
-    if current and reaches and not wants_json():
-        rows = [
-            (
-                each.model,
-                f"{reach.twins:,}",
-                ", ".join(path_name(key.removeprefix("reported/")) for key in each.values) or None,
-                ", ".join(map(disclosure.parts_text, each.parts)) or None,
-            )
-            for each, reach in zip(current.publications, reaches, strict=True)
-        ]
-        print_table(["MODEL", "TWINS", "VALUES", "PARTS"], rows)
     withdrawn = sorted(current.withdrawn) if current else []
-    lines = [] if reaches or on_labels.publications else ["Nothing is public."]
-    lines += [
-        f"The labels of {plural(it.sold, 'sold twin')} of {it.model} show what the owner chooses."
-        for it in reaches
-        if it.sold
+    lines = [_table(current.publications, reaches)] if current and reaches else []
+    lines += map(sentence, _list_notes(reaches, on_labels, withdrawn))
+    warnings = [warning for reach in reaches for warning in disclosure.gap_warnings(site, reach)]
+    content = {
+        "publications": reaches,
+        "withdrawn": withdrawn,
+        "labels_of_former_owners": choice_json(on_labels),
+    }
+    return site_answer(site, current, content, lines, warnings)
+
+
+def _table(publications: Sequence[Publication], reaches: Sequence[choosing.Reach]) -> str:
+    rows = [
+        (
+            chosen.model,
+            f"{reach.twins:,}",
+            ", ".join(path_name(key.removeprefix("reported/")) for key in chosen.values) or None,
+            ", ".join(map(disclosure.parts_text, chosen.parts)) or None,
+        )
+        for chosen, reach in zip(publications, reaches, strict=True)
     ]
-    lines += choice_lines(on_labels)
-    lines += [f"Withdrawn: {', '.join(withdrawn)}"] if withdrawn else []
-    warnings = [it for reach in reaches for it in disclosure.gap_warnings(site, reach)]
-    content: dict[str, Any] = {"publications": reaches, "withdrawn": withdrawn}
-    content |= {"labels_of_former_owners": choice_json(on_labels)}
-    report(site, current, content, "\n".join(lines), warnings)
+    return table_text(["MODEL", "TWINS", "VALUES", "PARTS"], rows)
+
+
+def _list_notes(
+    reaches: Sequence[choosing.Reach], on_labels: LabelChoice, withdrawn: Sequence[str]
+) -> Iterator[str]:
+    if not (reaches or on_labels.publications):
+        yield "Nothing is public."
+    for reach in reaches:
+        if reach.sold:
+            sold = plural(reach.sold, "sold twin")
+            yield f"The labels of {sold} of {reach.model} show what the owner chooses."
+    yield from choice_lines(on_labels)
+    if withdrawn:
+        yield f"Withdrawn: {', '.join(withdrawn)}"
 
 
 @publish.command(
@@ -154,7 +172,7 @@ def address(
     yes: bool,
     connection: Connection,
     files: Files,
-) -> None:
+) -> Answer:
     """Sets the address of the public pages, and where the mirror serves them.
 
     Whatever you leave out stays as it is. The pages have a port of their own, so the explorer and
@@ -184,4 +202,4 @@ def address(
         warnings += [line] if yes else []
     warnings += site.save(new)
     text = f"Addresses begin with {new.base_url}{addresses.PREFIX}"
-    report(site, new, {}, text, warnings, is_new=True)
+    return site_answer(site, new, {}, [sentence(text)], warnings, is_new=True)

@@ -1,6 +1,6 @@
-"""Finds the twins of `twinledger twin qr`, and prints or writes their labels."""
+"""Finds the twins of `twinledger twin qr`, and draws or writes their labels."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -9,12 +9,9 @@ import click
 from twinledger.cli.publishing.disclosure import LABELS_STAY
 from twinledger.cli.publishing.labels import FORMATS, Label, lacks_names_in_table, terminal_code
 from twinledger.cli.publishing.site import Site, address_warnings
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.output import (
-    print_json,
-    print_table,
-    print_warnings,
-    wants_json,
-    warnings_json,
+    table_text,
 )
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.escapes import twin_name
@@ -29,10 +26,10 @@ from twinledger.system.files.user_files import errors_naming
 _LABELS_MAX: Final = FORMATS[".csv"].labels_max
 
 
-def print_labels(
+def labels_answer(
     site: Site, twin_ids: Sequence[str], model: str | None, prefix: str, out: Path | None
-) -> None:
-    """Prints the addresses of these twins, or of a model's, or writes their labels to `out`."""
+) -> Answer:
+    """Returns the addresses of these twins, or of a model's, or writes their labels to `out`."""
     if out and out.suffix.lower() not in FORMATS:
         raise click.UsageError(f"the name of --out must end in one of {', '.join(FORMATS)}")
     with site.reader() as mirror:
@@ -41,20 +38,19 @@ def print_labels(
     if out:
         warnings += _write(labels, out)
     lifetime = f"A label works while you keep its address and the file {site.path}. {LABELS_STAY}"
-    if wants_json():
-        file = {"file": str(out)} if out else {}
-        print_json({"labels": labels, "lifetime": lifetime} | file | warnings_json(warnings))
-        return
+    record = {"labels": labels, "lifetime": lifetime} | ({"file": str(out)} if out else {})
+    return Answer(record, _label_lines(labels, out), warnings, remarks=[lifetime])
+
+
+def _label_lines(labels: Sequence[Label], out: Path | None) -> Iterator[str]:
     if len(labels) == 1:
-        click.echo(labels[0].address)
+        yield labels[0].address
     if out:
-        click.echo(f"Wrote {plural(len(labels), 'label')} to {out}.")
+        yield f"Wrote {plural(len(labels), 'label')} to {out}."
     elif len(labels) == 1:
-        click.echo(terminal_code(labels[0]))
+        yield terminal_code(labels[0])
     else:
-        print_table(["TWIN", "ADDRESS"], [(each.twin, each.address) for each in labels])
-    click.echo(lifetime, err=True)
-    print_warnings(warnings)
+        yield table_text(["TWIN", "ADDRESS"], [(label.twin, label.address) for label in labels])
 
 
 def _find(
@@ -82,7 +78,9 @@ def _write(labels: Sequence[Label], out: Path) -> list[str]:
     """Writes the file, and returns warnings. A list of addresses opens all their pages."""
     ending = out.suffix.lower()
     if len(labels) > (most := FORMATS[ending].labels_max):
-        others = " or ".join(name for name, it in FORMATS.items() if it.labels_max >= len(labels))
+        others = " or ".join(
+            name for name, kind in FORMATS.items() if kind.labels_max >= len(labels)
+        )
         detail = f"a {ending} file takes {plural(most, 'label')}, not {len(labels):,}; use {others}"
         raise LedgerError(Code.BAD_REQUEST, detail)
     with errors_naming(out):

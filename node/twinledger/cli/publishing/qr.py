@@ -5,6 +5,7 @@ from pathlib import Path
 import click
 
 from twinledger.cli.mirror.options import Files, mirror_options
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.arguments import escaping
 from twinledger.cli.shell.completion import complete_twin_id
 from twinledger.cli.shell.connection import Connection
@@ -49,7 +50,7 @@ def qr(
     out: Path | None,
     connection: Connection,
     files: Files,
-) -> None:
+) -> Answer:
     """Prints the address and QR code of a twin's public page, or writes labels.
 
     The twin needs a page: see `twinledger publish`. Run this where your mirror's folder is.
@@ -57,6 +58,6 @@ def qr(
     if bool(twin_ids) == bool(model) or (prefix and not model):
         raise click.UsageError("name either twins or a --model; --prefix goes with --model")
     with needing_extra("mirror"):
-        from twinledger.cli.publishing.printing import print_labels
+        from twinledger.cli.publishing.printing import labels_answer
         from twinledger.cli.publishing.site import Site
-    print_labels(Site.open(connection, files), twin_ids, model, prefix, out)
+    return labels_answer(Site.open(connection, files), twin_ids, model, prefix, out)

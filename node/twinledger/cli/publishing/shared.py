@@ -1,4 +1,4 @@
-"""The options and the report that the commands of `twinledger publish` have in common."""
+"""The options and the answer that the commands of `twinledger publish` have in common."""
 
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -6,13 +6,7 @@ from typing import Any
 import click
 
 from twinledger.cli.publishing.site import Site
-from twinledger.cli.shell.output import (
-    print_json,
-    print_sentence,
-    print_warnings,
-    wants_json,
-    warnings_json,
-)
+from twinledger.cli.shell.answers import Answer
 from twinledger.core.ledger.escapes import escape_path
 from twinledger.core.ledger.untrusted import excerpt
 from twinledger.mirror.typed_names import split_names
@@ -95,27 +89,22 @@ def with_conditions(publication: Publication, typed: Sequence[str]) -> Publicati
     return publication.model_copy(update={"conditions": tuple(conditions)})
 
 
-def report(
+def site_answer(
     site: Site,
     current: PublicSettings | None,
     content: dict[str, Any],
-    text: str,
+    lines: Sequence[str],
     warnings: list[str],
     *,
     is_new: bool = False,
-) -> None:
-    """Prints a command's result, and whether the pages are served."""
+) -> Answer:
+    """Returns a command's result, and whether the pages are served."""
     is_served = False
     if current and current.publications:
         problem = site.serving_problem(current, is_new=is_new)
         is_served, warnings = not problem, [*warnings, *filter(None, [problem])]
-    if wants_json():
-        where = {"url": current and current.base_url, "listen": current and current.listen}
-        print_json(content | where | {"served": is_served} | warnings_json(warnings))
-        return
-    if text:
-        print_sentence(text)
     if current and is_served:
         public = f" for {current.url}" if current.url else ""
-        click.echo(f"The mirror serves the pages at {current.listen}{public}.")
-    print_warnings(warnings)
+        lines = [*lines, f"The mirror serves the pages at {current.listen}{public}."]
+    where = {"url": current and current.base_url, "listen": current and current.listen}
+    return Answer(content | where | {"served": is_served}, lines, warnings)

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, Self
 
-from twinledger.cli.mirror.asking import MirrorReader, mirror_reader
+from twinledger.cli.mirror.asking import mirror_reader
 from twinledger.cli.mirror.options import DEFAULT_FOLDER, Files, source_of
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection
@@ -17,6 +17,7 @@ from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.twins.records import TwinRecord
 from twinledger.mirror.following.progress import OutputReport
 from twinledger.mirror.following.status_file import read_running
+from twinledger.mirror.operating.reader import MirrorReader
 from twinledger.mirror.reading.view import View
 from twinledger.portal.public import addresses, settings
 from twinledger.portal.public.content import has_page

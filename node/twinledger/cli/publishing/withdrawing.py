@@ -2,21 +2,21 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 import click
 
 from twinledger.cli.mirror.options import Files, mirror_options
-from twinledger.cli.publishing import bought, disclosure
-from twinledger.cli.publishing.shared import report, yes_option
+from twinledger.cli.publishing import disclosure
+from twinledger.cli.publishing.shared import site_answer, yes_option
 from twinledger.cli.publishing.site import Site
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.arguments import escaping
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import (
-    print_json,
-    print_sentence,
-    wants_json,
+    sentence,
 )
 from twinledger.client import Ledger
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -25,6 +25,7 @@ from twinledger.core.ledger.untrusted import excerpt
 from twinledger.core.proofs.wording.phrases import plural
 from twinledger.core.twins.models.family import abbreviated_by
 from twinledger.mirror.reading.view import View
+from twinledger.portal.public import bought
 from twinledger.portal.public.settings import PublicSettings, Selection
 
 _LEDGER_SECONDS_MAX: Final = 5.0
@@ -64,7 +65,7 @@ def withdraw(
     yes: bool,
     connection: Connection,
     files: Files,
-) -> None:
+) -> Answer:
     """Ends the pages of MODEL, or of single twins, within two seconds.
 
     If you publish them again they get the same addresses, so their labels work again. It also ends
@@ -73,8 +74,7 @@ def withdraw(
     if bool(model) == bool(twin_ids) or (undo and model):
         raise click.UsageError("name either a MODEL or twins with --twin; --undo is for twins")
     if only_labels:
-        _withdraw_labels(connection, model, sorted(set(twin_ids)), undo=undo, yes=yes)
-        return
+        return _withdraw_labels(connection, model, sorted(set(twin_ids)), undo=undo, yes=yes)
     site = _own_site(connection, files)
     old = site.stored_or_new()
     named = [_published_model(old, model)] if model else sorted(set(twin_ids))
@@ -92,17 +92,17 @@ def withdraw(
     hurried = replace(
         connection, timeout_seconds=min(connection.timeout_seconds, _LEDGER_SECONDS_MAX)
     )
+    change = partial(_changed, named=named, is_model=bool(model), undo=undo)
     try:
-        if bought.change_choice(
-            hurried, lambda it: _changed(it, named, is_model=bool(model), undo=undo)
-        ):
+        if hurried.run_up_to_date(lambda ledger: bought.change_choice(ledger, change)):
             text += " The labels that former owners printed follow this too."
     except LedgerError as error:
         warnings.append(
             f"The labels that former owners printed may be unchanged: {error.summary} If you have"
             " chosen values for those, have an admin repeat this with --labels."
         )
-    report(site, new, {"restored" if undo else "withdrawn": named}, text, warnings)
+    content = {"restored" if undo else "withdrawn": named}
+    return site_answer(site, new, content, [sentence(text)], warnings)
 
 
 def _own_site(connection: Connection, files: Files) -> Site:
@@ -124,7 +124,7 @@ def _changed[Chosen: Selection](
 
 def _withdraw_labels(
     connection: Connection, model: str | None, twin_ids: Sequence[str], *, undo: bool, yes: bool
-) -> None:
+) -> Answer:
     async def read(ledger: Ledger) -> bought.StoredChoice:
         await bought.require_admin(ledger)
         for twin_id in () if undo else twin_ids:
@@ -138,17 +138,15 @@ def _withdraw_labels(
     new = _changed(stored.choice, named, is_model=bool(model), undo=undo)
     connection.run(lambda ledger: bought.write_choice(ledger, stored, new))
     listed = ", ".join(named)
-    if wants_json():
-        print_json({"restored" if undo else "withdrawn": named})
-    elif undo:
-        print_sentence(f"No longer withdrawn on the labels of former owners: {listed}.")
-    else:
-        text = f"The labels that former owners printed show no values of {listed}."
-        print_sentence(f"{text} {disclosure.FOR_GOOD}")
+    if undo:
+        text = f"No longer withdrawn on the labels of former owners: {listed}."
+        return Answer({"restored": named}, sentence(text), is_bare=True)
+    text = f"The labels that former owners printed show no values of {listed}."
+    return Answer({"withdrawn": named}, sentence(f"{text} {disclosure.FOR_GOOD}"), is_bare=True)
 
 
 def _published_model(current: Selection, name: str) -> str:
-    published = [each.model for each in current.publications]
+    published = [chosen.model for chosen in current.publications]
     meant = [name] if name in published else abbreviated_by(name, published)
     if len(meant) != 1:
         fault = "stands for several models" if meant else "is not published"
@@ -164,5 +162,4 @@ def _confirm_restoring(old: Selection, twin_ids: Sequence[str], *, yes: bool) ->
     if others := set(twin_ids) - old.withdrawn:
         raise LedgerError(Code.BAD_REQUEST, f"{min(others)} is not withdrawn")
     line = f"This makes {plural(len(twin_ids), 'twin')} as public as the others of the same model."
-    lines = [] if yes and wants_json() else [line, disclosure.FOR_GOOD]
-    disclosure.confirm(lines, "Publish?", yes=yes)
+    disclosure.confirm([line, disclosure.FOR_GOOD], "Publish?", yes=yes)

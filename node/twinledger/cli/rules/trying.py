@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import click
 
-from twinledger.cli.mirror.asking import MirrorReader, mirror_reader
+from twinledger.cli.mirror.asking import mirror_reader
 from twinledger.cli.mirror.options import Files, mirror_options
 from twinledger.cli.rules.checking import problems_answer
 from twinledger.cli.shell import arguments
@@ -21,6 +21,7 @@ from twinledger.core.ledger.escapes import escape_twin_id, with_own_names
 from twinledger.core.ledger.untrusted import printable
 from twinledger.core.proofs.wording import phrases
 from twinledger.mirror.causes.answers import RuleInput
+from twinledger.mirror.operating.reader import MirrorReader
 from twinledger.mirror.reading.paging import PAGE_MAX
 from twinledger.mirror.trials.answers import OutcomeKind, Trial, TrialEpisode, UncheckedStretch
 from twinledger.mirror.trials.replaying import try_rule

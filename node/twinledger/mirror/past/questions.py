@@ -3,7 +3,8 @@
 import asyncio
 from dataclasses import replace
 
-from twinledger.client import Proof, Question, TrustedHead, proofs
+from twinledger.client import Ledger, Proof, Question, TrustedHead, proofs
+from twinledger.client.internal.reading import proven_content, with_opened
 from twinledger.core.ledger.header import BlockHeader
 from twinledger.core.proofs.building.permitted_claims import PermittedClaims
 from twinledger.core.proofs.visibility import BlockContent, ProofVisibility
@@ -62,3 +63,11 @@ class PermittedProver:
         header = BlockHeader.decode(chain.header_bytes(height))
         transactions, receipts = chain.transactions(height), chain.receipts(height)
         return BlockContent(transactions, receipts, updates_of(header, transactions, receipts))
+
+
+async def with_content(ledger: Ledger, proof: Proof) -> Proof:
+    """Adds to a mirror's proof the private value, or the file's hashes, which only nodes hold."""
+    (opened,) = await ledger.content.open([proven_content(proof).reference])
+    if opened.error is not None:
+        raise opened.error
+    return with_opened(proof, opened)

@@ -9,7 +9,7 @@ still learn),
 `lost_rights` (what an identity can no longer read),
 `cursors` (the stored position, and what is set aside), `orders` (the operator's commands),
 `alarm_states` and `plain_alarms` (alarms as people see them), `book` (each change of a cursor),
-`runner` (one webhook), `dispatcher` (all).
+`runner` (one webhook), `dispatcher` (all). `operating` is what an operator does from outside.
 
 JSON: `receiver` (one request) and `delivery`. Messages to people: `services` (apprise), `notes`
 (one message) and `messenger`. Both have `failures`.

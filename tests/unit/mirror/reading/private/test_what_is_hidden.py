@@ -8,7 +8,6 @@ from tests.support.execution.chain import key_proof, signer
 from tests.support.ledger.refusals import refused
 from tests.support.twins.predictions import forecast
 from tests.unit.mirror.reading.private.tanks import BOTH, OWN, T0, Site, where
-from twinledger.cli.mirror.asking import MirrorReader
 from twinledger.client import Cursor
 from twinledger.client import operations as op
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -22,6 +21,7 @@ from twinledger.core.twins.private.retention import retention_text
 from twinledger.core.twins.rules.evaluating import MISSING
 from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror.lake import snapshot
+from twinledger.mirror.operating.reader import MirrorReader
 from twinledger.mirror.predictions.queries import score
 from twinledger.mirror.reading import details, facets, twins
 from twinledger.mirror.reading.holding import Holding
@@ -346,10 +346,10 @@ def test_a_public_page_has_no_value_of_a_series_that_became_private(site):
     assert ("value=10.0" in pages[0], "value=None" in pages[1]) == (True, True)
 
 
-def test_a_command_reads_the_lake_with_its_user_s_rights(site, monkeypatch):
-    monkeypatch.setattr("twinledger.cli.mirror.asking.wants_json", lambda: True)
+def test_a_command_reads_the_lake_with_its_user_s_rights(site):
     own, other = (
-        MirrorReader(site.database, it, site.kept.lake) for it in ("utility/admin", OTHER)
+        MirrorReader(site.database, name, site.kept.lake, warn=lambda _: None)
+        for name in ("utility/admin", OTHER)
     )
     assert [each.ask(try_rule, RULE, since_us=T0).count for each in (own, other)] == [1, 0]
 

@@ -10,7 +10,6 @@ from contextlib import aclosing
 from dataclasses import dataclass
 from typing import Final
 
-from twinledger.cli.shell.connection import Connection
 from twinledger.client import Effect, Ledger, Operation, Permission, Role, Twin, operations
 from twinledger.client.dtdl.parser import parse
 from twinledger.core.ledger import names
@@ -50,11 +49,11 @@ async def read_choice(ledger: Ledger) -> StoredChoice:
     listing = ledger.twins.list(prefix=TWIN_PREFIX, owner=company, only_active=True)
     async with aclosing(listing):
         twin = await anext(listing, None)
-    for each in twin.properties if twin else ():
-        if (each.section, each.path) == (Section.REPORTED, PATH):
-            own = [it for it in each.origin.authors if member_of(it) == company]
-            if Role.ADMIN in [await _role_of(ledger, it) for it in own]:
-                return StoredChoice(LabelChoice.parse(each.value), twin)
+    for stored in twin.properties if twin else ():
+        if (stored.section, stored.path) == (Section.REPORTED, PATH):
+            own = [author for author in stored.origin.authors if member_of(author) == company]
+            if Role.ADMIN in [await _role_of(ledger, author) for author in own]:
+                return StoredChoice(LabelChoice.parse(stored.value), twin)
     return StoredChoice(LabelChoice(), twin)
 
 
@@ -81,17 +80,13 @@ async def write_choice(ledger: Ledger, stored: StoredChoice, new: LabelChoice) -
     await ledger.submit(*changes)
 
 
-def change_choice(connection: Connection, change: Callable[[LabelChoice], LabelChoice]) -> bool:
+async def change_choice(ledger: Ledger, change: Callable[[LabelChoice], LabelChoice]) -> bool:
     """Changes the company's choice, if it has made one. Returns whether that changed anything."""
-
-    async def work(ledger: Ledger) -> bool:
-        stored = await read_choice(ledger)
-        if stored.twin is None or (new := change(stored.choice)) == stored.choice:
-            return False
-        await write_choice(ledger, stored, new)
-        return True
-
-    return connection.run_up_to_date(work)
+    stored = await read_choice(ledger)
+    if stored.twin is None or (new := change(stored.choice)) == stored.choice:
+        return False
+    await write_choice(ledger, stored, new)
+    return True
 
 
 async def choose(
@@ -105,22 +100,22 @@ async def choose(
     model = await model_named(ledger, name)
     examples = await _examples(ledger, model, _EXAMPLES_MAX)
     known = {key for twin in examples for key in _keys_of(twin)}
-    private = {it.path for twin in examples for it in twin.contents if not it.erased}
-    private |= {_SERIES + it.name for twin in examples for it in twin.private_series}
+    private = {content.path for twin in examples for content in twin.contents if not content.erased}
+    private |= {_SERIES + series.name for twin in examples for series in twin.private_series}
     if is_checked := model.startswith(CHECKED_PREFIX):
         declared = parts_by_path(model, await ledger.models.resolve(model)).values()
-        known |= {_KINDS[it.kind] + it.path for it in declared if it.kind in _KINDS}
-    keys = [_key(it, VALUE_PREFIXES, known | private, is_checked=is_checked) for it in values]
+        known |= {_KINDS[part.kind] + part.path for part in declared if part.kind in _KINDS}
+    keys = [_key(value, VALUE_PREFIXES, known | private, is_checked=is_checked) for value in values]
     if refused := private.intersection(keys):
         raise LedgerError(Code.BAD_REQUEST, f"{min(refused)} is private, and is never published")
-    related = [_key(it, [_RELATIONSHIP], known, is_checked=is_checked) for it in outgoing]
+    related = [_key(part, [_RELATIONSHIP], known, is_checked=is_checked) for part in outgoing]
     parts = [
         PartRelationship(
-            name=names.relationship(escape_relationship(it.removeprefix(_RELATIONSHIP))),
+            name=names.relationship(escape_relationship(part.removeprefix(_RELATIONSHIP))),
             incoming=is_incoming,
         )
         for is_incoming, typed in ((False, related), (True, incoming))
-        for it in typed
+        for part in typed
     ]
     return Publication(model=model, values=(*dict.fromkeys(keys),), parts=(*dict.fromkeys(parts),))
 
@@ -129,10 +124,10 @@ async def model_named(ledger: Ledger, name: str) -> str:
     """Returns the one model or free label that a name stands for, or raises BAD_REQUEST."""
     if name and await _examples(ledger, names.model(name), 1):
         return name
-    registered = [each.model.id async for each in ledger.models.list()]
+    registered = [record.model.id async for record in ledger.models.list()]
     meant = [name] if name in registered else abbreviated_by(name, registered)
     if len(meant) > 1:
-        meant = [each for each in meant if await _examples(ledger, each, 1)] or meant
+        meant = [model for model in meant if await _examples(ledger, model, 1)] or meant
     if len(meant) == 1:
         return meant[0]
     detail = f"is no registered model, nor that of a twin of {company_of(ledger)}"
@@ -146,15 +141,15 @@ def _key(typed: str, prefixes: Sequence[str], known: Collection[str], *, is_chec
     prefix = next(filter(typed.startswith, prefixes), "")
     escape = escape_relationship if _RELATIONSHIP in prefixes else escape_path
     path = escape(typed.removeprefix(prefix))
-    keys = [each + path for each in ([prefix] if prefix else prefixes)]
-    present = [each for each in keys if each in known]
+    keys = [start + path for start in ([prefix] if prefix else prefixes)]
+    present = [key for key in keys if key in known]
     if len(present) == 1 or (prefix and not is_checked):
         names.path(path, 64)
         return (present or keys)[0]
     if present:
         detail = f"{excerpt(typed)} is a property and a series; write {' or '.join(present)}"
         raise LedgerError(Code.BAD_REQUEST, detail)
-    offered = {path_name(it.partition("/")[2]) for it in known if it.startswith((*prefixes,))}
+    offered = {path_name(key.partition("/")[2]) for key in known if key.startswith((*prefixes,))}
     detail = f"these twins have no {excerpt(typed)}{suggestion(typed, offered)}"
     later = "" if is_checked else f" (for one that they get later, write {' or '.join(keys)})"
     raise LedgerError(Code.BAD_REQUEST, detail + later)
@@ -162,9 +157,9 @@ def _key(typed: str, prefixes: Sequence[str], known: Collection[str], *, is_chec
 
 def _keys_of(twin: Twin) -> list[str]:
     return [
-        *(_REPORTED + it.path for it in twin.properties if it.section is Section.REPORTED),
-        *(_SERIES + it.name for it in twin.series),
-        *(_RELATIONSHIP + it.name for it in twin.relationships),
+        *(_REPORTED + value.path for value in twin.properties if value.section is Section.REPORTED),
+        *(_SERIES + series.name for series in twin.series),
+        *(_RELATIONSHIP + link.name for link in twin.relationships),
     ]
 
 
@@ -224,7 +219,7 @@ async def _role_of(ledger: Ledger, identity: names.IdentityName) -> Role | None:
     before = "" if identity[-2] == "/" else identity[:-1]
     listing = ledger.identities.list(member=member_of(identity), after=before)
     async with aclosing(listing):
-        async for each in listing:
-            if each.identity >= identity:
-                return each.role if each.identity == identity else None
+        async for record in listing:
+            if record.identity >= identity:
+                return record.role if record.identity == identity else None
     return None
