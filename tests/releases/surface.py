@@ -5,7 +5,8 @@ To record a release, run this in its checkout and commit the file. A recorded li
     python tests/releases/surface.py > tests/releases/surface-VERSION.txt
 
 Each line is a subject, a colon, and words. A word with `!` is a demand: a program must supply it,
-so no later release may add one. Any other word is an offer, and no later release may drop one.
+so no later release may add one. Any other word is an offer: a later release that drops one names it
+in the changelog, under "Removed names".
 
     cli twin get: 0 !0 --at= --json     an argument's position; `=` takes a value, `*` takes many
     sdk client.connect(): 0:addresses   a parameter, after its position if it has one
@@ -37,6 +38,16 @@ Surface = dict[str, set[str]]
 Entries = Iterator[tuple[str, Iterable[str]]]
 
 _CLIENTS = Path(__file__).resolve().parents[2] / "proto" / "clients"
+_TYPESCRIPT_MODULES = (
+    "index",
+    "client/operations",
+    "verify/index",
+    "verify/result",
+    "verify/case-result",
+)
+"""`verify/index` exports the types of the last two, and those of `verify/ledger-types`."""
+_WITH_INTERNALS = "--with-internals" in sys.argv
+"""Whether to list what serves only the product too, as the list in ../shared/released does."""
 _INTERNAL_PARAMETERS = {"session", "sender", "wrapped", "writer"}
 """A class that is made from one of these is made by the SDK alone."""
 _INTERNAL_MEMBERS = {
@@ -114,7 +125,7 @@ def _class(kind: Any, subject: str, attributes: Iterable[str] = ()) -> Entries:
         yield subject, [*values, *(f"{k}={v}" for k, v in values.items() if k != v)]
         return
     bases = [each for each in kind.__mro__ if _is_ours(each)]
-    internal = set(_INTERNAL_MEMBERS.get(kind.__name__, "").split())
+    internal = set() if _WITH_INTERNALS else set(_INTERNAL_MEMBERS.get(kind.__name__, "").split())
     names = _public({*attributes, *(name for each in bases for name in vars(each))} - internal)
     annotated = {name for each in bases for name in inspect.get_annotations(each)}
     yield subject, [*names, *_public(annotated - internal)]
@@ -128,7 +139,8 @@ def _class(kind: Any, subject: str, attributes: Iterable[str] = ()) -> Entries:
 
 
 def _module(module: Any, subject: str) -> Entries:
-    is_own = re.compile(rf"{module.__name__}(\.[a-z]+)?").fullmatch
+    submodule = r"[\w.]+" if _WITH_INTERNALS else "[a-z]+"
+    is_own = re.compile(rf"{module.__name__}(\.{submodule})?").fullmatch
     own = [k for k, v in vars(module).items() if is_own(getattr(v, "__module__", None) or "")]
     names = _public(getattr(module, "__all__", own))
     yield subject, names
@@ -207,7 +219,7 @@ def _tables() -> Entries:
     yield from (
         (f"sql {table}", [column])
         for table, column in rows
-        if not _INTERNAL_TABLES.fullmatch(table)
+        if _WITH_INTERNALS or not _INTERNAL_TABLES.fullmatch(table)
     )
 
 
@@ -251,17 +263,9 @@ def _go() -> Entries:
 def _typescript() -> Entries:
     """Reads the sources as Biome lays them out."""
     source, exported = _CLIENTS / "typescript" / "src", set[str]()
-    files_of_subjects = [
-        ("index", "index"),
-        ("client/operations", "client/operations"),
-        ("verify/index", "verify/index"),
-        ("verify/result", "verify/result"),
-        ("verify/result", "verify/ledger-types"),
-        ("verify/case-result", "verify/case-result"),
-        ("verify/case-result", "verify/ledger-types"),
-    ]
-    for module, name in files_of_subjects:  # `verify/index` exports the types of the last three
-        text = (source / f"{name}.ts").read_text("utf-8")
+    for module in _TYPESCRIPT_MODULES:
+        files = [module, "verify/ledger-types"] if module.startswith("verify/") else [module]
+        text = "".join((source / f"{name}.ts").read_text("utf-8") for name in files)
         names = re.findall(r"(?m)^export (?:\* as|(?:async )?\w+) (\w+)", text)
         for listed in re.findall(r"(?m)^export (?:type )?\{([^}]*)\}", text):
             names += re.findall(r"(\w+)\s*(?:,|$)", listed)

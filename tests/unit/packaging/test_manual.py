@@ -16,7 +16,9 @@ from scripts.manual import commands, navigation, rest, sdk
 from tests.support.mirror.browser import launched, watched
 
 ROOT = Path(__file__).resolve().parents[3]
-RELEASED = (ROOT / "tests/releases/surface-1.0.0.txt").read_text()
+RELEASED = (ROOT / "tests/releases/surface-1.2.0.txt").read_text()
+_REMOVED_SECTION = (ROOT / "CHANGELOG.md").read_text().partition("### Removed names")[2]
+REMOVED = " ".join(re.findall(r"(?m)^\| (.*?) \|", _REMOVED_SECTION.partition("\n#")[0]))
 
 
 def test_the_reference_has_every_released_command_and_option() -> None:
@@ -28,7 +30,9 @@ def test_the_reference_has_every_released_command_and_option() -> None:
         f"{command} {option}"
         for command, words in released
         for option in re.findall(r" (--[\w-]+)", words)
-        if option not in sections[command]
+        if option not in sections.get(command, "")
+        and f"`{command}`" not in REMOVED
+        and f"`{command} {option}`" not in REMOVED
     ]
     assert missing == []
 
