@@ -54,7 +54,7 @@ QUIET_SECONDS: Final = 60.0
 DETAILED_MAX: Final = 64
 """Of more refusals in one round only the codes are kept, since each text costs a synced write."""
 
-_logger = logging.getLogger("twinledger.connectors.delivery")  # its released name
+_logger = logging.getLogger(__name__)
 
 
 class RowCourier(Courier):

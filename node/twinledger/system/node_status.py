@@ -163,7 +163,7 @@ class NodeStatus:
         backed_up_at_us: When it last sent its chain to a backup; 0 if never, None if it does not
             say.
         proposal_expires_at_us: When the next open proposal expires; None if none is open.
-        protocol_versions: The protocol versions that it executes; none in release 1.0.0.
+        protocol_versions: The protocol versions that it executes.
         protocol: The protocol version of the next block; None if it does not say.
         pending_protocol: A newer version that is agreed on, but has not begun.
         pending_protocol_height: The first block of that version.

@@ -225,8 +225,7 @@ def test_a_value_is_changed_and_a_note_added_under_protocol_1(first, tab, tmp_pa
             creation = operations.create_twin("edited", set={"flow": 1.5})
             mirror.wait_for(thread.submit(submit, first, creation).result().height)
         visit(tab, f"{mirror.url}/twins/edited")
-        toolbar = tab.get_by_role("group", name="Change this twin").get_by_role("button")
-        expect(toolbar).to_have_text(["Add a note or a photo", "Add a value", "Send a command"])
+        expect(tab.get_by_role("note")).to_contain_text("This consortium runs protocol 1")
         for opening, label, text, verb, selector, result in (
             ("Change flow", "flow", "2,25", "Save", ".editable .value", "2.25"),
             ("Add a note or a photo", "Note", MARKUP, "Add", ".entry .exact", MARKUP),

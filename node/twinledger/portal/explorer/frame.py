@@ -11,10 +11,12 @@ from typing import Final, NamedTuple
 from fastapi import Request
 from nicegui import ui
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.escapes import with_own_names
-from twinledger.core.proofs.wording.phrases import plural
+from twinledger.core.proofs.wording.phrases import listing, plural
 from twinledger.mirror.following.progress import Progress
+from twinledger.mirror.reading import consortium
 from twinledger.portal.explorer import elements, viewer_zone, words
 from twinledger.portal.explorer.acting import waiting
 from twinledger.portal.explorer.elements import Tag
@@ -30,6 +32,15 @@ _PATIENCE_S: Final = 1.0
 
 _LAG_MAX: Final = 20
 """A mirror that is more blocks behind says so: its answers may lack much."""
+
+_OFFERED_FEATURES: Final = (
+    Feature.APPROVALS,
+    Feature.CORRECTIONS,
+    Feature.ALARM_CLOSING,
+    Feature.CUSTODY,
+    Feature.PRIVATE_SERIES,
+)
+"""The actions on the pages that a ledger of an old protocol refuses."""
 
 _logger = logging.getLogger("twinledger.mirror.explorer.frame")
 
@@ -200,6 +211,7 @@ async def _fill(page: Page, visit: Visit, main: Tag) -> None:
             with elements.line(classes="stack content") as content:
                 await visit.read_role()
                 await draw_warning()
+                await _banner_if_protocol_is_old(visit)
                 await page.show(visit)
         except LedgerError as error:
             ui.context.client.status_code = status_of(error)
@@ -238,6 +250,20 @@ async def _warning_if_held_up(visit: Visit) -> Callable[[], Awaitable[None]]:
     await draw()
     visit.follow(draw)
     return draw
+
+
+async def _banner_if_protocol_is_old(visit: Visit) -> None:
+    """Tells whoever can sign which actions the ledger will refuse. No page hides them."""
+    if not can_sign(visit.request):
+        return
+    version = await visit.ask(consortium.protocol_in_force)
+    missing = [feature.description for feature in _OFFERED_FEATURES if not feature.is_in(version)]
+    if missing:
+        text = (
+            f"This consortium runs protocol {version}, which lacks {listing(missing)}."
+            " An admin of your company can propose the newer one to the members."
+        )
+        Tag("div", "alarm warning", text, role="note")
 
 
 def catching_up(progress: Progress) -> str:

@@ -45,7 +45,7 @@ PARTS_MAX: Final = 20
 WITHDRAWN_MAX: Final = 10_000
 VALUE_PREFIXES: Final = ("reported/", "telemetry/")
 _VERSION: Final = 3
-"""A file has the lowest version that holds it, so that older releases read it while they can."""
+"""The version that is written. Versions 1 and 2 only lack fields, and are read as they are."""
 _PATH_DEPTH_MAX: Final = 64
 NORMAL_MAX: Final = 200
 
@@ -217,24 +217,24 @@ class PublicSettings(Selection):
         """Returns settings with a new secret, which publish nothing."""
         secret = secrets.token_hex(32)
         return cls(
-            version=1, chain_id=chain_id.hex(), company=company, secret=secret, listen=listen
+            version=_VERSION, chain_id=chain_id.hex(), company=company, secret=secret, listen=listen
         )
+
+    def changed(self, **fields: Any) -> Self:
+        """Returns a copy of the present version with other fields, or raises CONFIG_INVALID."""
+        return super().changed(**fields, version=_VERSION)
 
     def publishing(self, publication: Publication) -> Self:
         """Returns a copy with a publication, in place of any earlier one of its model."""
         others = {*self.withdrawn_models} - {publication.model}
-        return super().publishing(publication)._with_withdrawn_models(others)  # noqa: SLF001
+        return super().publishing(publication).changed(withdrawn_models=sorted(others))
 
     def withdrawing(self, model: str) -> Self:
         """Returns a copy in which the twins of a model have no page."""
         new = super().withdrawing(model).changed(has_old_labels=True)
         if new.publications and model.startswith(CHECKED_PREFIX):  # no migration leads to a label
-            return new._with_withdrawn_models({*self.withdrawn_models, model})  # noqa: SLF001
-        return new._with_withdrawn_models({*self.withdrawn_models})  # noqa: SLF001
-
-    def _with_withdrawn_models(self, models: set[str]) -> Self:
-        version = _VERSION if any(it.conditions for it in self.publications) else 2 if models else 1
-        return self.changed(withdrawn_models=sorted(models), version=version)
+            return new.changed(withdrawn_models=sorted({*self.withdrawn_models, model}))
+        return new
 
     @property
     def base_url(self) -> str:

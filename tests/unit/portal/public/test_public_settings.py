@@ -68,7 +68,7 @@ def test_a_command_that_was_overtaken_replaces_neither_a_secret_nor_a_withdrawal
     [
         ('"withdrawn"', '"withdrawm"', "withdrawm: there is no such setting"),
         ('"listen"', '"withdrawn": [], "listen"', "the key .withdrawn. twice"),
-        ('"version": 1', '"version": 4', "a newer release wrote it"),
+        ('"version": 3', '"version": 4', "a newer release wrote it"),
         ("reported/soh", "content/reported/price", "publications.0.values.0: .* is neither"),
         ("reported/soh", "reported/*", "publications.0.values.0"),
         ("false", '"no"', "parts.0.incoming"),
@@ -91,9 +91,10 @@ def test_a_file_that_a_windows_editor_saved_is_read(path: Path, encoding: str) -
     assert settings.read(path) == STORED
 
 
-def test_only_a_file_with_a_condition_gets_the_newer_form(path: Path):
-    assert "conditions" not in path.read_text()
+def test_a_file_of_the_first_version_is_read_and_changed_into_the_present_one(path: Path):
+    path.write_text(path.read_text().replace('"version": 3', '"version": 1'))
+    stored = settings.read(path)
     normal = (settings.Condition(key="reported/recall", normal="false"),)
     marked = settings.Publication(model="Box", values=("reported/recall",), conditions=normal)
-    settings.replace(path, STORED, new := STORED.publishing(marked))
-    assert (settings.read(path), new.version, new.withdrawing("Box").version) == (new, 3, 1)
+    settings.replace(path, stored, stored.publishing(marked))
+    assert (stored.version, settings.read(path)) == (1, STORED.publishing(marked))

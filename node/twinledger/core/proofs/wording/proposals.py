@@ -34,8 +34,7 @@ _TIME_UNITS: Final = {
 _NEWS: Final = {
     2: "It adds corrections of samples, approvals, access rules for fleets, updates that refuse"
     " late values, properties of relationships, reasons for proposals and the role delegate.",
-    3: "It adds private series, custody, contracts that protect readings, and daily allowances. A"
-    " mirror of release 1.1.0 stops once one of these is used.",
+    3: "It adds private series, custody, contracts that protect readings, and daily allowances.",
 }
 
 

@@ -3,21 +3,15 @@
 import re
 from typing import Final
 
-from twinledger.client.internal.reading import SIGNATURES_MISSING
-from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.errors import Code, LedgerError
-from twinledger.mirror.reading import consortium, rules
+from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, words
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.web.principals import signing_of
 from twinledger.system.rpc import RETRYABLE
 
-UPGRADE: Final = (
-    "That needs protocol 2, and this consortium runs protocol 1. An admin of your company can"
-    " propose the newer one to the members."
-)
 _RELOAD: Final = "Reload the page to see how it stands now."
 _OPERATOR: Final = "Tell whoever runs this mirror."
 _ADVICE: Final = {
@@ -80,11 +74,7 @@ def next_step(error: LedgerError) -> str:
 
 
 def background(view: View, error: LedgerError) -> list[str]:
-    """Returns what else explains a refusal: the protocol, or the condition of a rule."""
-    if error.code in SIGNATURES_MISSING and not Feature.APPROVALS.is_in(
-        consortium.protocol_in_force(view)
-    ):
-        return [f"You cannot ask others for approval here. {UPGRADE}"]
+    """Returns what else explains a refusal: the condition of a rule."""
     rule, twin_id = error.fields.get("rule"), error.fields.get("twin")
     if error.code is Code.RULE_VIOLATED and twin_id:
         binding = rules.binding(view, twin_id)

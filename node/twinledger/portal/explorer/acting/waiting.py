@@ -5,7 +5,6 @@ Every page shows the count, so each list is short, and so is the search for it.
 
 from typing import Final, NamedTuple
 
-from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.errors import Code, suppress_codes
 from twinledger.core.ledger.limits import DAY_US
 from twinledger.core.ledger.roles import VOTERS
@@ -54,12 +53,11 @@ def find(view: View) -> Waiting:
     with suppress_codes(Code.QUESTION_TOO_SLOW):  # a flood of approvals must not slow every page
         page = approvals.page(view, waiting=True, limit=LISTED_MAX, work_max=_APPROVALS_WORK)
         asked, more["approvals"] = [each.number for each in page.items], page.next is not None
-    proposals, offers, closable = list[int](), list[tuple[str, int]](), list[tuple[str, str]]()
+    proposals, offers = list[int](), list[tuple[str, int]]()
     if view.reader.role in VOTERS:
         proposals, more["proposals"] = consortium.unvoted(view, LISTED_MAX)
         offers, more["offers"] = rules.offers(view, LISTED_MAX)
-    if Feature.ALARM_CLOSING.is_in(consortium.protocol_in_force(view)):
-        closable, more["alarms"] = alarms.closable(view, LISTED_MAX)
+    closable, more["alarms"] = alarms.closable(view, LISTED_MAX)
     orders, more["orders"] = work_orders.closable(view, LISTED_MAX)
     new_offers = sum(view.visibility.time_us - added_us < NEW_OFFER_US for _, added_us in offers)
     total = len(asked) + len(proposals) + new_offers + len(closable) + len(orders)

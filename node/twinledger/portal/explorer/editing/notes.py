@@ -1,6 +1,6 @@
 """The form that adds a note or a photo.
 
-Both are files of the twin. So they need nothing of its model or of protocol 2, only their readers
+Both are files of the twin. So they need nothing of its model, only their readers
 get them, and they can be erased.
 """
 

@@ -2,10 +2,8 @@
 
 from typing import NamedTuple
 
-from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.twins.access import KEEPERS
 from twinledger.core.twins.access_rules import Effect, Permission
-from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.view import View
 
 
@@ -34,15 +32,12 @@ NONE = Rights({})
 
 
 def on_twin(view: View, twin_id: str) -> Rights:
-    """Returns the reader's rights on a twin, as far as the protocol has them; none if retired."""
+    """Returns the reader's rights on a twin; none if it is retired."""
     twin = view.twin(twin_id)
     if twin.retired:
         return NONE
-    access, usable = view.visibility.access(twin), [Permission.WRITE, Permission.COMMAND]
-    if Feature.APPROVALS.is_in(
-        consortium.protocol_in_force(view)
-    ):  # a twin is handed over through an approval
-        usable += [Permission.CORRECT, Permission.TRANSFER]
+    access = view.visibility.access(twin)
+    usable = (Permission.WRITE, Permission.COMMAND, Permission.CORRECT, Permission.TRANSFER)
     paths = {"", *(path for effect in Effect for path in access.policy.paths_with(effect))}
     return Rights(
         {

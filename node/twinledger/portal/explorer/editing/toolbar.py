@@ -2,7 +2,6 @@
 
 from functools import partial
 
-from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.proofs.wording.phrases import capital
 from twinledger.core.twins.access_rules import Permission
 from twinledger.core.twins.custody import custodian_of
@@ -54,8 +53,7 @@ def _other_members(view: View, twin_id: str) -> dict[str, str]:
 
 def _may_keep(view: View, twin_id: str) -> bool:
     twin = view.twin(twin_id)
-    is_with_owner = custodian_of(view.state, twin) == twin.owner
-    return is_with_owner and Feature.CUSTODY.is_in(consortium.protocol_in_force(view))
+    return custodian_of(view.state, twin) == twin.owner
 
 
 async def _open_transfer(visit: Visit, twin_id: str) -> None:

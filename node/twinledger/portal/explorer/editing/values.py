@@ -8,7 +8,6 @@ from typing import Any, Final, NamedTuple
 from twinledger.client import operations
 from twinledger.client.internal.reading import overlap
 from twinledger.client.internal.writing import AS_BOUND, Consent, Privacy
-from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.escapes import escape_path
@@ -17,7 +16,7 @@ from twinledger.core.ledger.untrusted import shortened
 from twinledger.core.twins.access_rules import Permission
 from twinledger.core.twins.content.records import Content
 from twinledger.core.twins.private.defaults import find_default
-from twinledger.mirror.reading import consortium, contents, twins
+from twinledger.mirror.reading import contents, twins
 from twinledger.mirror.reading.answers import TwinDetail, is_series
 from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.view import View
@@ -116,8 +115,6 @@ async def open_addition(visit: Visit, twin_id: str) -> None:
 def _audiences(view: View, twin: TwinDetail) -> dict[str, Privacy]:
     """Returns the choices of who gets a new reading, by their words. The first is the default."""
     has_private = twin.contents or twin.private_series
-    if not Feature.PRIVATE_SERIES.is_in(consortium.protocol_in_force(view)):
-        return dict.fromkeys((_AS_SET, _PUBLIC), AS_BOUND) if has_private else {}
     current = ((it.key, it.bindings[-1]) for it in bindings.of_twin(view, twin.id))
     known = {
         Privacy(it.standing_readers, it.keep_days): words.key(key)

@@ -15,7 +15,6 @@ from twinledger.core.consortium.governance.changes import (
     ReleaseSignOffs,
     RemoveMember,
 )
-from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.governance.plan import Quorums
 from twinledger.core.consortium.governance.proposals import Proposal
 from twinledger.core.consortium.governance.protocol import Protocol
@@ -99,7 +98,7 @@ def _members(view: View, name: str | None, after: str | None) -> _Members:
     identities = consortium.identities(view, member=name, limit=_PAGE, after=after)
     delegates: dict[str, list[str]] = {
         each.name: consortium.delegates(view, each.name, _DELEGATES_MAX + 1)
-        for each in (agreed.members if Feature.DELEGATES.is_in(protocol.version) else ())
+        for each in agreed.members
     }
     return _Members(agreed, chain.block(view, view.height), identities, protocol, delegates)
 

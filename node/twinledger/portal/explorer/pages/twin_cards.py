@@ -8,7 +8,6 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.canonical import CanonicalValue
 from twinledger.core.ledger.content.reference import is_file
 from twinledger.core.ledger.json_form import value_to_json
@@ -22,7 +21,7 @@ from twinledger.core.twins.commands import Command
 from twinledger.core.twins.records import Origin
 from twinledger.mirror.graphs import queries
 from twinledger.mirror.graphs.answers import Graph, Scope
-from twinledger.mirror.reading import consortium, twins
+from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.answers import Link, PrivateSummary, TwinDetail, Value, is_series
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.series.arrivals import LATE_US
@@ -238,7 +237,6 @@ class Surroundings(NamedTuple):
     names: dict[str, str]
     upstream: Graph
     impact: Graph
-    protocol: int
 
 
 def surroundings(view: View, twin: TwinDetail) -> Surroundings:
@@ -252,7 +250,7 @@ def surroundings(view: View, twin: TwinDetail) -> Surroundings:
     ends = {end for each in groups for it in each.links for end in (it.source_id, it.target_id)}
     points = twins.values_at(view, "reported/name", twin_ids=sorted(ends), time_us=twin.time_us)
     names = {key: it.value for key, it in points.items() if isinstance(it.value, str)}
-    return Surroundings(twin, groups, names, *graphs, consortium.protocol_in_force(view))
+    return Surroundings(twin, groups, names, *graphs)
 
 
 def _groups(
@@ -341,10 +339,8 @@ def readers(around: Surroundings, model: Vocabulary) -> None:
     twin = around.twin
     rules, fleet_rules = twin.policy.rules, twin.policy.fleet_rules
     with elements.details("Who may read this", "card"), elements.line(classes="stack close"):
-        own = "operators and devices"
-        if Feature.DELEGATES.is_in(around.protocol):
-            own = f"delegates, {own}"
-        who = f"admins and auditors of all members; {own} of {twin.owner}."
+        own = f"delegates, operators and devices of {twin.owner}"
+        who = f"admins and auditors of all members; {own}."
         if has_locks := twin.contents or twin.private_series:
             Tag("p", text="Anything with a lock: only its readers, and their admins and auditors.")
         Tag("p", text=f"{'The rest' if has_locks else 'By default'}: {who}")

@@ -4,7 +4,6 @@ from collections.abc import Awaitable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.escapes import escape_path
 from twinledger.core.ledger.names import is_rule_version
 from twinledger.core.proofs.wording.phrases import capital
@@ -12,7 +11,7 @@ from twinledger.mirror.alarms import coverage, queries
 from twinledger.mirror.alarms import sentences as alarm_sentences
 from twinledger.mirror.alarms.answers import AlarmClosing, AlarmFilter, AlarmGroup, RaisedAlarm
 from twinledger.mirror.episodes.alarm_rows import AlarmState
-from twinledger.mirror.reading import consortium, contents, custody, details
+from twinledger.mirror.reading import contents, custody, details
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import conditions, elements, frame, vocabulary, words
@@ -42,7 +41,6 @@ class Listed:
     Attributes:
         groups: A single alarm is a group of one.
         retired: Those of their twins that are retired.
-        can_close: Whether the ledger's protocol has the operation.
         closable: The twins and names of the open ones that the reader has the right to close.
         files: The files that came with closings, by the twin and version of each alarm.
         corrections: By the same keys, the sentence for an event without an episode whose reading
@@ -55,7 +53,6 @@ class Listed:
     cursor: str | None
     warnings: tuple[str, ...]
     retired: frozenset[str]
-    can_close: bool
     closable: frozenset[tuple[str, str]]
     files: Mapping[tuple[str, int], ContentDetail]
     corrections: Mapping[tuple[str, int], str]
@@ -77,10 +74,7 @@ def _listed(
 
 
 def _described(view: View, groups: Sequence[AlarmGroup]) -> Listed:
-    alarms, can_close = (
-        [each.newest for each in groups],
-        Feature.ALARM_CLOSING.is_in(consortium.protocol_in_force(view)),
-    )
+    alarms = [group.newest for group in groups]
     retired = details.retired_among(view, [each.twin_id for each in alarms])
     keys = {(each.twin_id, each.name) for each in alarms if each.state is AlarmState.OPEN}
     closable = frozenset(each for each in keys if queries.may_close(view, *each))
@@ -105,9 +99,7 @@ def _described(view: View, groups: Sequence[AlarmGroup]) -> Listed:
         for it in (each.current for each in groups)
         if it.rule
     }
-    return Listed(
-        groups, None, (), retired, can_close, closable, files, corrections, triggers, custodians
-    )
+    return Listed(groups, None, (), retired, closable, files, corrections, triggers, custodians)
 
 
 def of_groups(view: View, keys: Sequence[tuple[str, str]]) -> Listed:
@@ -237,9 +229,7 @@ def _holders(alarm: RaisedAlarm, present: str | None, *, names_present: bool) ->
 
 
 def _means_to_close(visit: Visit, alarm: RaisedAlarm, listed: Listed) -> None:
-    if not listed.can_close:
-        elements.note("Alarms can be closed once the members have voted for protocol 2.")
-    elif not can_sign(visit.request):
+    if not can_sign(visit.request):
         elements.note(advice.why_no_buttons(visit))
     elif (alarm.twin_id, alarm.name) in listed.closable:
         closing.button(visit, alarm).classes("below")

@@ -104,9 +104,8 @@ def buttons(visit: Visit, approval: ApprovalDetail, condition: Condition | None)
     with elements.line(classes="beside decision"):
         elements.button("Accept…", approve, "button primary")
         elements.button("Refuse…", partial(_decline, visit, approval, "Refuse"))
-        if condition.takes_reservation:
-            reserve = partial(_reserve, visit, approval, condition)
-            elements.button("Accept with a reservation…", reserve)
+        reserve = partial(_reserve, visit, approval, condition)
+        elements.button("Accept with a reservation…", reserve)
 
 
 def rule_changes(approval: ApprovalDetail) -> list[wording.Row]:

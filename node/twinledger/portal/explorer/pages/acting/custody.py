@@ -5,7 +5,6 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from twinledger.client import operations
-from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.content.reference import FILE
 from twinledger.core.ledger.errors import Code, suppress_codes
 from twinledger.core.proofs.wording.phrases import capital
@@ -14,7 +13,7 @@ from twinledger.core.twins.content.records import Content
 from twinledger.core.twins.custody import CustodyKind
 from twinledger.mirror.approvals import queries
 from twinledger.mirror.approvals.answers import ApprovalDetail
-from twinledger.mirror.reading import consortium, contents, custody
+from twinledger.mirror.reading import contents, custody
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.custody import CustodyReport, Leg
 from twinledger.mirror.reading.view import View
@@ -54,8 +53,6 @@ class _Standing(NamedTuple):
 
 
 def _standing(view: View, twin_id: str, after: str | None) -> _Standing | None:
-    if not Feature.CUSTODY.is_in(consortium.protocol_in_force(view)):
-        return None
     twin, photos = view.twin(twin_id), {}
     first = custody.of_twin(view, twin_id, limit=_LEGS_AT_ONCE)
     if not first.items:
@@ -72,7 +69,7 @@ def _standing(view: View, twin_id: str, after: str | None) -> _Standing | None:
 
 
 class Card:
-    """The card on a twin's page. It ignores the slider, and is empty before protocol 3."""
+    """The card on a twin's page. It ignores the slider."""
 
     def __init__(self, visit: Visit, twin_id: str) -> None:
         self._visit, self._id = visit, twin_id

@@ -4,12 +4,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final, NamedTuple
 
-from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.limits import DAY_US
 from twinledger.core.ledger.untrusted import shortened
 from twinledger.core.proofs.wording.phrases import capital, listing, plural
 from twinledger.core.queries.handing_over import moves_in
-from twinledger.mirror.alarms.queries import open_count
 from twinledger.mirror.approvals import queries
 from twinledger.mirror.approvals.answers import ApprovalDetail
 from twinledger.mirror.reading import consortium
@@ -59,7 +57,6 @@ class _Items(NamedTuple):
 
     Attributes:
         failed: The viewer's own recent requests that came to nothing.
-        unclosable: The open alarms under protocol 1, as `open_count` returns them; else None.
     """
 
     asked: list[_Asked]
@@ -69,7 +66,6 @@ class _Items(NamedTuple):
     orders: list[work_orders.Order]
     incomplete: frozenset[str]
     failed: list[ApprovalDetail]
-    unclosable: tuple[int, bool] | None
 
 
 def _items(view: View) -> _Items:
@@ -84,9 +80,6 @@ def _items(view: View) -> _Items:
         work_orders.described(view, keys.orders),
         keys.incomplete,
         queries.failed_requests(view, _FAILED_US, _ROWS_MAX),
-        open_count(view)
-        if not Feature.ALARM_CLOSING.is_in(consortium.protocol_in_force(view))
-        else None,
     )
 
 
@@ -109,9 +102,8 @@ async def show(visit: Visit) -> None:
     """Fills the page, and keeps it up to date."""
     subtitle = f"Everything that waits for {words.authors([visit.identity])}."
     heading = frame.heading("Inbox", subtitle)
-    if Feature.CUSTODY.is_in(await visit.ask(consortium.protocol_in_force)):
-        with heading.actions:
-            elements.link("Take over an item", scan.PATH, "button")
+    with heading.actions:
+        elements.link("Take over an item", scan.PATH, "button")
     await visit.show(Region("the inbox", lambda: _load(visit), lambda each: _draw(visit, each)))
 
 
@@ -119,8 +111,7 @@ def _draw(visit: Visit, items: _Items) -> None:
     if not (items.asked or items.proposals or items.offers or items.alarms.groups or items.orders):
         if not items.incomplete:
             with elements.card():
-                more = "" if items.unclosable else "approvals, alarms, "
-                subjects = f"Work orders, {more}votes and offered rules"
+                subjects = "Work orders, approvals, alarms, votes and offered rules"
                 elements.empty("Nothing waits for you.", f"{subjects} appear here if you may act.")
     elif reason := advice.why_no_buttons(visit):
         elements.warnings([reason])
@@ -155,15 +146,6 @@ def _add_news(items: _Items) -> None:
     with _kind("Your requests that came to nothing", "failed", items, items.failed):
         for each in items.failed:
             _failed(each)
-    if items.unclosable:
-        count, has_more = items.unclosable
-        if count:
-            with elements.Tag("div", "alarm warning", role="status"):
-                text = "At least " * has_more + plural(count, "open alarm")
-                elements.link(text, "/alarms", "name")
-        elements.note(
-            f"You can read alarms, but not close them or ask for approval. {advice.UPGRADE}"
-        )
 
 
 def _failed(approval: ApprovalDetail) -> None:

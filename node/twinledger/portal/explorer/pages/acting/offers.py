@@ -3,7 +3,6 @@
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
-from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.names import member_of
 from twinledger.core.proofs.wording.phrases import capital, listing, plural, some
 from twinledger.core.queries.handing_over import is_offered, moves_in
@@ -11,7 +10,6 @@ from twinledger.core.twins.approvals import find_approval
 from twinledger.core.twins.reading import find_twin
 from twinledger.mirror.alarms import sentences
 from twinledger.mirror.approvals.answers import ApprovalDetail
-from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import conditions, elements, vocabulary, words
 from twinledger.portal.explorer.acting import wording
@@ -26,7 +24,6 @@ from twinledger.portal.signing.conditions import (
     inspect,
 )
 
-"""The first protocol with custody and reservations."""
 _NAMED_MAX: Final = 5
 _VALUES_UNFOLDED: Final = 4
 _ALARMS_UNFOLDED: Final = 4
@@ -46,7 +43,6 @@ class Condition(NamedTuple):
     inspection: Inspection
     question: str
     models: Mapping[str, Vocabulary]
-    takes_reservation: bool
     triggers: Mapping[tuple[str, str], conditions.Trigger]
 
 
@@ -57,13 +53,12 @@ async def condition_of(visit: Visit, approval: ApprovalDetail) -> Condition | No
 
     def described(view: View) -> Condition:
         models = vocabulary.of_models(view, (each.model for each in inspection.twins))
-        is_new = Feature.CUSTODY.is_in(consortium.protocol_in_force(view))
         alarms = [(it.newest, x.model) for x in inspection.twins for it in x.alarms if it.newest]
         triggers = {
             (it.twin_id, it.name): conditions.trigger(view, it, models[model])
             for it, model in alarms
         }
-        return Condition(inspection, question(view, approval), models, is_new, triggers)
+        return Condition(inspection, question(view, approval), models, triggers)
 
     return await visit.ask(described)
 
