@@ -6,8 +6,6 @@ The nodes talk in plaintext here, so that the tests can search everything that c
 import asyncio
 import json
 import os
-import subprocess
-import sys
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -26,7 +24,6 @@ from tests.integration.content.holders import AUTHOR, MEMBERS, THIRD, Holders, u
 from tests.support.cli.commands import refusal, run
 from tests.support.nodes.accounts import WITHIN_S
 from tests.support.nodes.devnets import new_devnet
-from tests.support.releases.programs import SOURCES, unpack
 from tests.support.storage.disks import on_disk
 from twinledger.client import (
     Code,
@@ -43,7 +40,6 @@ from twinledger.client import (
     connect_sync,
 )
 from twinledger.client import operations as op
-from twinledger.devnet import process
 from twinledger.server.peers.transport import PROTOCOL_VERSION
 from twinledger.system.rpc import from_rpc
 from twinledger.v1 import ledger_service_pb2 as pb
@@ -402,38 +398,3 @@ def test_a_client_whose_own_node_dies_goes_on_writing_and_keeps_it(patient: Pati
         finally:
             asyncio.run(patient.holders.devnet.up())
     patient.require_kept()
-
-
-_OF_1_0_0 = """
-import sys
-from pathlib import Path
-from twinledger.client import LedgerError, connect_sync
-from twinledger.devnet.layout import Layout
-layout, (node, twin, secret) = Layout.load(Path(sys.argv[1])), sys.argv[2:]
-with connect_sync(node, profile=layout.profile, identity=layout.identity()) as ledger:
-    try:
-        ledger.twins.update(twin, set={"vitals/pulse": secret})
-    except LedgerError as error:
-        print(type(error).__name__, error.code)
-"""
-
-
-@contextmanager
-def sources_of_1_0_0(folder: Path) -> Iterator[None]:
-    """Makes the processes that are started meanwhile those of release 1.0.0."""
-    paths = [str(unpack("1.0.0", folder) / each) for each in SOURCES]
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("PYTHONPATH", os.pathsep.join(paths))
-        patch.setattr(process, "child_environment", os.environ.copy)
-        yield
-
-
-@pytest.mark.full
-def test_the_sdk_of_1_0_0_gets_the_same_code(patient: Patient, tmp_path: Path):
-    arguments = str(patient.holders.devnet.layout.path), f"{AUTHOR}-1", patient.id, patient.secret
-    with sources_of_1_0_0(tmp_path):
-        done = subprocess.run(
-            [sys.executable, "-P", "-c", _OF_1_0_0, *arguments], capture_output=True, check=True
-        )
-    assert done.stdout.split() == [b"NotAccepted", b"PROPERTY_IS_PRIVATE"]
-    patient.require_kept(*MEMBERS)

@@ -85,7 +85,7 @@ class Pilot:
     def upgrade_nodes(self, release: Release, writer: str) -> None:
         """Three nodes are drained as the manual says. The second is upgraded after a crash.
 
-        `writer` names the writer of the release that is replaced, whose program drains them.
+        `writer` names a writer of an earlier release, whose program drains them.
         """
         crashes, devnet = self.crashes, Devnet.open(self.folder / "D")
         replaced = crashes.writers[writer].program

@@ -1,4 +1,4 @@
-"""The whole pilot: one ledger goes through three releases while nodes crash and writers write."""
+"""The whole pilot: one ledger goes through four releases while nodes crash and writers write."""
 
 import asyncio
 from contextlib import ExitStack
@@ -21,6 +21,7 @@ from tests.support.releases.connector import ReleasedConnector, publish
 from tests.support.releases.programs import RELEASES, ROOT, program, unpack
 from tests.support.servers.mosquitto import Broker, Device, Mosquitto
 from twinledger.client import connect_sync
+from twinledger.devnet.control import LEADER
 
 SEED = 1
 
@@ -30,7 +31,7 @@ class Ending:
     """The running consortium after the story, with its writers stopped.
 
     Attributes:
-        releases: Those of 1.0.0, 1.1.0 and this checkout.
+        releases: Those of 1.0.0, 1.1.0, 1.2.0 and this checkout.
         acknowledged: The number of each writer's writes, by twin.
     """
 
@@ -50,12 +51,12 @@ def play(stack: ExitStack, scratch: Path) -> Ending:
     for name in ("pilot", *RELEASES):
         (scratch / name).mkdir()
     folder = scratch / "pilot"
-    sources = [*(unpack(it, scratch / it) for it in ("1.0.0", "1.1.0")), ROOT]
+    sources = [*(unpack(it, scratch / it) for it in RELEASES), ROOT]
     go = stack.enter_context(running_driver("go"))
     broker = stack.enter_context(Mosquitto(scratch / "broker"))
     terminal = stack.enter_context(terminal_in(folder))  # its exit takes the devnet down
     receiver = stack.enter_context(Receiving())
-    first, second, present = releases = [
+    first, second, third, present = releases = [
         Release(*(stack.enter_context(program(it, folder)) for _ in range(2))) for it in sources
     ]
     pilot = Pilot(folder, first.for_story, Crashes(folder / "D", first.for_nodes, SEED))
@@ -66,20 +67,26 @@ def play(stack: ExitStack, scratch: Path) -> Ending:
     pilot.installed.run("devnet up --dir D --detach --no-mirror")
     with pilot.installed.mirror(f"--dir mirror {' '.join(MIRROR_OPTIONS)}"):
         writers["record"] = ReleasedWriter(first.for_nodes, "record")
-        writers["count"] = ReleasedWriter(second.for_nodes, "count")
         release_1_0.work(pilot)
         pilot.upgrade_nodes(second, "record")
 
     release_1_1.add_login(pilot)
     with pilot.signing_mirror() as mirror:
         release_1_1.work(pilot, mirror, receiver)
+        pilot.upgrade_nodes(third, "record")
+
+    # Only programs of 1.2.0 run beside the nodes of this checkout.
+    with pilot.signing_mirror():
+        writers["count"] = ReleasedWriter(third.for_nodes, "count")
+        acknowledged = {"record": writers.pop("record").stop()}
         connector = _connect_boiler(stack, pilot, broker)
+        pilot.crashes.crash(LEADER)
         pilot.upgrade_nodes(present, "count")
 
     mirror = stack.enter_context(
         pilot.signing_mirror("--lake", folder / "lake", "--lake-every", 20)
     )
-    release_1_2.check_released_verifier(pilot, second.for_story)
+    release_1_2.check_released_verifier(pilot, third.for_story)
     release_1_2.vote_for_protocol_3(pilot)
     _record_meter(stack, pilot)
     release_1_2.work(pilot, mirror, connector)
@@ -91,7 +98,7 @@ def play(stack: ExitStack, scratch: Path) -> Ending:
     join.write_first_twin()
     write_from_go(pilot, go)
 
-    acknowledged = pilot.crashes.stop_writers()
+    acknowledged |= pilot.crashes.stop_writers()
     until(lambda: connector.status()["recorded"] >= acknowledged["boiler-1"], "the connector")
     pilot.await_mirror(asyncio.run(same_head(pilot.layout)))
     return Ending(pilot, releases, mirror, receiver, connector, join, acknowledged)

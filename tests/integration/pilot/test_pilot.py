@@ -1,4 +1,4 @@
-"""Four companies go from 1.0.0 through 1.1.0 to this release, and a fifth joins: `story.py`."""
+"""Four companies go from 1.0.0 through each release to this one, and a fifth joins: `story.py`."""
 
 import asyncio
 import csv
@@ -288,7 +288,7 @@ def test_the_contract_binds_the_buyer_and_the_label_shows_the_quarantine(ending:
         ("sensors", on_trip("08:00")),
         ("regulator", on_trip("10:00")),
     ]
-    for release in ending.releases[1:]:
+    for release in ending.releases[2:]:
         code, _, errors = release.for_story.call("command", "twin set box-1 quality=good")
         assert (code, "PARTY_MISSING" in errors) == (1, True), errors
     (label,) = csv.DictReader((pilot.folder / "labels.csv").read_text().splitlines())
@@ -300,7 +300,7 @@ def test_the_contract_binds_the_buyer_and_the_label_shows_the_quarantine(ending:
 
 
 def test_the_released_verifier_and_connector_work_after_the_vote(ending: Ending):
-    release_1_2.check_released_verifier(ending.pilot, ending.releases[1].for_story)
+    release_1_2.check_released_verifier(ending.pilot, ending.releases[2].for_story)
     status = ending.connector.status()
     counts = [status[it] for it in ("recorded", "waiting", "rejected", "discarded")]
     assert counts == [ending.acknowledged["boiler-1"], 0, 0, 0]

@@ -1,4 +1,4 @@
-"""Writers that count 1, 2, 3... from their start to the end of the pilot."""
+"""Writers that count 1, 2, 3... until they are stopped."""
 
 import threading
 from collections.abc import Callable

@@ -1,15 +1,17 @@
-"""Four nodes of a release are upgraded one by one, while its clients write and read throughout."""
+"""Four nodes of 1.2.0 are upgraded one by one, while its clients write and read throughout."""
 
 import asyncio
 import json
 from pathlib import Path
 
 from tests.support.nodes.accounts import same_head
-from tests.support.releases.programs import ROOT, program
+from tests.support.releases.programs import OF_1_2_0, ROOT, program
 from tests.support.releases.rolling import go_on, upgrade_node
 from twinledger.client import connect
 from twinledger.devnet.control import Devnet, take_down
 from twinledger.devnet.process import Process
+
+pytestmark = OF_1_2_0
 
 CALLERS = ("count", "record", "keep_private")
 

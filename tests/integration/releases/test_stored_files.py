@@ -30,7 +30,7 @@ pytestmark = [
 CRASHED_IMPORT = """
 import asyncio
 from twinledger.client import Identity, connect_sync, operations
-from twinledger.bulk.importing.journal import Journal
+from twinledger.client.importing.journal import Journal
 admin = Identity.load("D/keys/utility.admin.key")
 with connect_sync(profile="D/profile.toml", identity=admin) as ledger:
     signed = ledger.sign(operations.record("logged", {"flow": [(1_773_388_500_000_000, 4.75)]}))
@@ -48,11 +48,15 @@ with connect_sync(profile="D/profile.toml", identity=admin) as ledger:
 
 @dataclass
 class Site:
-    """A devnet that the release made, and whose node now runs this code."""
+    """A devnet that the release made. Its node runs the release until `upgrade`."""
 
     folder: Path
     old: Program
     new: Program
+
+    def upgrade(self) -> None:
+        self.old.run("devnet down --dir D")
+        self.new.run("devnet up --dir D --detach --no-mirror")
 
     def answer(self, line: str):
         code, documents = self.new.ask(line)
@@ -60,13 +64,12 @@ class Site:
         return documents[0]
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def site(release, tmp_path_factory) -> Iterator[Site]:
     folder = tmp_path_factory.mktemp("files")
     with program(release, folder) as old, program(ROOT, folder) as new:
         try:
             old.run("devnet up --nodes 1 --dir D --detach --no-mirror")
-            new.run("devnet restart utility-1 --dir D")
             yield Site(folder, old, new)
         finally:
             take_down(folder / "D")
@@ -85,7 +88,7 @@ def until_served(url: str, **options) -> None:
 def test_a_webhook_goes_on_after_the_last_event_that_the_release_delivered(site: Site):
     (site.folder / "hooks").mkdir()
     site.old.run("twin create hooked")
-    height = site.answer("twin get hooked")["height"]
+    height = site.old.ask("twin get hooked")[1][0]["height"]
     with Receiving() as receiver:
         write_webhooks(site.folder / "hooks/webhooks.toml", {"url": receiver.url, "after": height})
         with site.old.mirror("--dir hooks"):
@@ -93,6 +96,7 @@ def test_a_webhook_goes_on_after_the_last_event_that_the_release_delivered(site:
                 site.old.run(f"twin set hooked a={value}")
             until(lambda: len(receiver.first_copies()) == 2, "the release's events")
         site.old.run("twin set hooked a=3")
+        site.upgrade()
         with site.new.mirror("--dir hooks"):
             until(lambda: len(receiver.first_copies()) == 3, "the event that was missed")
     versions = [each.event["data"]["updates"][0]["version"] for each in receiver.posted]
@@ -109,6 +113,8 @@ def test_a_token_still_signs_and_a_repeated_request_takes_no_effect(site: Site):
     (token,) = [line.split()[1] for line in printed.splitlines() if line.split()[:1] == ["token"]]
     login, answers = {"Authorization": f"Bearer {token}"}, []
     for user, keys in ((site.old, "a"), (site.new, "ab")):
+        if user is site.new:
+            site.upgrade()
         with user.mirror("--dir signing --sign --keys signing/keys") as url:
             until_served(twin := f"{url}/api/v1/twins/counted", headers=login)
             for key in keys:
@@ -135,6 +141,7 @@ def test_a_printed_label_still_leads_to_the_same_values(site: Site):
         """)
     with (site.folder / "labels.csv").open(encoding="utf-8-sig") as file:
         kept, withdrawn = [row["address"] for row in csv.DictReader(file)]
+    site.upgrade()
     with site.new.mirror("--dir public"):
 
         def is_served() -> bool:
@@ -173,7 +180,7 @@ def test_a_printed_label_outlives_a_sale(release, tmp_path: Path):
                     return False
                 return values is not None and [each["key"] for each in values] == [*keys]
 
-            new.run("devnet restart utility-1 --dir D")
+            Site(tmp_path, old, new).upgrade()
             with new.mirror("--dir public"):
                 until(shows, "the page without values")
                 new.run("publish labels Pack --values cost --yes --as maintenance/admin")
@@ -194,6 +201,7 @@ def test_an_import_goes_on_with_the_releases_journal_and_mapping(site: Site):
     journal = Path(os.environ["XDG_STATE_HOME"], "twinledger/imports", chain_id)
     assert len([*journal.iterdir()]) == 2
     table.write_text("\n".join([*lines, "13.03.2026 08:55;4,75", "13.03.2026 09:00;5,5"]))
+    site.upgrade()
     site.new.run("import logger.csv --mapping logger.toml --yes")
     assert site.answer("twin samples logged flow")["values"] == [4.5, 4.75, 5.5]
     assert [each.name for each in journal.iterdir()] == ["lock"]
@@ -249,6 +257,7 @@ def signs(release: Path, site: Site, name: str, option: str) -> bool:
     with program(release, site.folder, passphrase=PIN) as old:
         old.run(f"identity add utility/{name} --role operator {option}")
     assert "location" in json.loads((site.folder / f"D/keys/utility.{name}.key").read_text())
+    site.upgrade()
     with program(ROOT, site.folder, passphrase=PIN) as new:
         new.run(f"twin create of-{name} --as utility/{name}")
         return f"utility/{name}" in new.run(f"twin history of-{name}")

@@ -20,6 +20,8 @@ RELEASES: Final = {"1.0.0": "2134acd5", "1.1.0": "1c6fd19f", "1.2.0": "a7ce5837"
 """Each release's commit."""
 OF_1_0_0: Final = pytest.mark.parametrize("release", ["1.0.0"], indirect=True)
 """Marks a test that needs a release without protocol 2."""
+OF_1_2_0: Final = pytest.mark.parametrize("release", ["1.2.0"], indirect=True)
+"""Marks a test in which a release runs together with this code. No earlier one can."""
 SOURCES: Final = ("node", "consensus", "proto")
 _EARLIER_CLOCK: Final = """import sys, time
 real_ns = time.time_ns

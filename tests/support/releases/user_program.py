@@ -17,7 +17,7 @@ from click.testing import CliRunner
 
 import twinledger.client
 from twinledger.cli.root import root
-from twinledger.client import Cursor, Identity, LedgerError, ModelHash, connect_sync, operations
+from twinledger.client import Identity, LedgerError, ModelHash, connect_sync, operations
 from twinledger.connectors import Outbox, Reading, read_rejections, read_status
 
 PROFILE, KEY, OUTBOX = "D/profile.toml", "D/keys/utility.admin.key", "plant.outbox"
@@ -50,20 +50,6 @@ def write_from_python(twin):
             model=ModelHash.of("guess", b"40"),
             inputs=[seen.input],
         )
-
-
-def watch(twins, after_height, count, verify):
-    """Returns the first updates after a block, or the error that ends the watch."""
-    seen = []
-    with connect_sync(profile=PROFILE, identity=Identity.load(KEY), verify=verify) as ledger:
-        try:
-            for update in ledger.watch(*twins, after=Cursor(after_height, 2**32 - 1)):
-                seen.append([update.twin_id, update.version])
-                if len(seen) == count:
-                    break
-        except LedgerError as error:
-            return error.code
-    return seen
 
 
 def grow(height):
@@ -156,7 +142,7 @@ class Load:
 
 def serve():
     load = Load()
-    functions = (source, command, write_from_python, watch, grow, use_outbox, outbox_status)
+    functions = (source, command, write_from_python, grow, use_outbox, outbox_status)
     calls = {each.__name__: each for each in functions}
     calls |= {"start_load": load.start, "load_progress": load.progress, "stop_load": load.stop}
     for line in sys.stdin:

@@ -65,7 +65,7 @@ def test_both_know_the_same_kinds_of_keys():
 
 
 def test_both_know_the_same_limits_and_rules():
-    assert evaluated("verify/chain/consortium", "[module.LIMITS, module.RULES]") == [
+    assert evaluated("verify/chain/limits", "[module.LIMITS, module.RULES]") == [
         {name: [default, *ranges[name]] for name, default in asdict(defaults).items()}
         for defaults, ranges in ((DEFAULT_LIMITS, RANGES), (DEFAULT_RULES, RULE_RANGES))
     ]

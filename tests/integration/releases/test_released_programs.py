@@ -1,4 +1,4 @@
-"""Programs of 1.1.0 work on a ledger that this version founds with its defaults."""
+"""Programs of 1.2.0 work on a ledger that this version founds with its defaults."""
 
 from collections.abc import Iterator
 from datetime import UTC, datetime
@@ -30,7 +30,7 @@ class Site(NamedTuple):
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory) -> Iterator[Site]:
-    sources = unpack("1.1.0", tmp_path_factory.mktemp("release"))
+    sources = unpack("1.2.0", tmp_path_factory.mktemp("release"))
     folder = tmp_path_factory.mktemp("new")
     with program(sources, folder) as old, program(ROOT, folder) as new:
         try:
@@ -40,31 +40,22 @@ def site(tmp_path_factory) -> Iterator[Site]:
             take_down(folder / "D")
 
 
-def test_it_begins_with_protocol_3_which_a_released_client_takes_for_2(site: Site):
-    shown = [user.ask("consortium show")[1][0]["protocol"] for user in (site.new, site.old)]
-    assert shown == [3, 2]
-    rule = 'rule hot for twin "oven" when telemetry.t > 90 then raise hot\n'
-    (site.folder / "hot.rule").write_text(rule)
-    site.old.run("""
-        twin create oven
-        rule add hot.rule --accept
-        twin record oven t 95
-    """)
-    assert "hot" in site.old.run("twin history oven")
-    assert site.new.ask("rule show utility/hot")[1][0]["edition"] == 2
+def test_a_released_mirror_follows_past_a_private_series(site: Site):
+    site.old.run("twin create bed\ntwin record bed pulse 61 --for member:utility")
+    height = site.new.ask("twin get bed")[1][0]["height"]
+
+    def has_followed() -> bool:
+        _, (status,) = site.old.ask("mirror status --dir M")
+        return (status.get("height") or 0) >= height
+
+    with site.old.mirror("--dir M"):
+        until(has_followed, "the mirror to follow")
 
 
 def test_a_released_verifier_accepts_its_proofs(site: Site):
     site.new.run("twin create valve open=true\ntwin prove valve --out valve.by-new")
     chain_id = site.new.ask("genesis show D/genesis.json")[1][0]["chain_id"]
     assert "PROVEN" in site.old.run(f"verify valve.by-new --chain-id {chain_id}")
-
-
-@pytest.mark.parametrize("line", ["node setup N D/genesis.json", "genesis show D/genesis.json"])
-def test_a_released_node_refuses_its_genesis_file(site: Site, line: str):
-    (site.folder / "N").mkdir(exist_ok=True)
-    code, *texts = site.old.call("command", line)
-    assert (code, "format 3 is unknown" in "".join(texts)) == (1, True), texts
 
 
 @pytest.mark.full
@@ -80,7 +71,7 @@ def test_a_released_client_does_all_that_it_can_and_its_page_verifies_the_proofs
         site.old.run(line)
     chain_id = Layout.load(site.folder / "D").chain_id
     files = [ProofFile(it.name, it.read_bytes(), chain_id) for it in site.folder.glob("*.proof")]
-    url = (site.sources / "node/twinledger/core/proofs/static/verifier.html").as_uri()
+    url = (site.sources / "node/twinledger/proofs/static/verifier.html").as_uri()
     with launched() as browser, watched(browser.new_page(offline=True)) as page:
         assert [*map(HtmlVerifier(page, url).check, files)] == ["PROVEN"] * 8
 
