@@ -22,6 +22,7 @@ from twinledger.core.ledger.escapes import escape_twin_id
 from twinledger.core.ledger.names import member_of
 from twinledger.mirror.alarms import exposure, sentences
 from twinledger.mirror.alarms.answers import Spell
+from twinledger.mirror.alarms.exposure_sums import Exposure
 from twinledger.mirror.operating.reader import MirrorReader
 from twinledger.mirror.reading.custody import Holder
 from twinledger.mirror.reading.holding import Holding
@@ -93,9 +94,7 @@ def time(
     return Answer(answer, lines, is_bare=True)
 
 
-def _time_lines(
-    answer: exposure.Exposure, group_by: str | None, *, is_first_page: bool
-) -> Iterator[str]:
+def _time_lines(answer: Exposure, group_by: str | None, *, is_first_page: bool) -> Iterator[str]:
     yield sentence(answer.summary)
     group = [group_by.upper()] if group_by else []
     if answer.members and is_first_page:
