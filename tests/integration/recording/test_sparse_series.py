@@ -11,10 +11,8 @@ from tests.support.nodes.lying_node import METHODS, LyingNode, trusting
 from tests.support.nodes.single_node import SingleNode
 from twinledger.bulk.exporting import sample_windows
 from twinledger.client import Code, Identity, Timestamp, connect
-from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.series.filled_hours import filled_hours
 from twinledger.core.ledger.limits import DAY_US, HOUR_US
-from twinledger.core.twins.series.range_totals import covering_keys
 from twinledger.devnet.upgrading import vote_for_newest
 from twinledger.v1.ledger_service_pb2 import ProveRequest
 from twinledger.v1.twin_service_pb2 import GetTotalsRequest
@@ -125,31 +123,6 @@ async def test_neither_a_withdrawal_nor_a_write_during_the_search_hides_an_hour(
         first = await anext(hours)  # the days have been read, but not their later hours
         await ledger.twins.record("busy", {"kwh": [(DAYS[7] + 1, 2.5)]})
         assert [first.from_us, *[each.from_us async for each in hours]] == times_us
-
-
-@looped
-async def test_a_node_that_ignores_named_periods_gives_the_same_samples(proxy, monkeypatch):
-    def without_periods(reads, request, seconds, totals=PlainReads.totals):
-        request.ClearField("periods")
-        return totals(reads, request, seconds)
-
-    monkeypatch.setattr(PlainReads, "totals", without_periods)
-    async with connected(proxy, verify=False) as ledger:
-        for end_us, calls in ((MONTHS[3], 15), (MONTHS[1], 3), (DAYS[15], 1)):
-            counts = counted(proxy)
-            samples = await ledger.twins.samples("daily", "kwh", START, end_us)
-            assert samples.times_us == [each for each in TIMES["daily"] if each < end_us]
-            assert len(counts) <= calls
-            assert sum(counts) <= calls + (end_us - START) // HOUR_US  # no hour is read twice
-        months = covering_keys("daily", "kwh", START, MONTHS[6], hourly=False)
-        assert [it.count for it in await ledger._reads.period_totals(months)] == [
-            31,
-            29,
-            31,
-            0,
-            0,
-            0,
-        ]
 
 
 @pytest.mark.parametrize("verify", [True, False])

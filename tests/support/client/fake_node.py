@@ -348,7 +348,7 @@ class FakeNode(
         return pb.ProveResponse(bundle=self.ledger.bundles.popleft())
 
     def ProveTwins(self, request: Any, context: Any) -> Any:
-        context.abort(grpc.StatusCode.UNIMPLEMENTED, "as in release 1.0.0")
+        context.abort(grpc.StatusCode.UNIMPLEMENTED, "this fake answers each read by itself")
 
     def GetHeightAt(self, request: Any, context: Any) -> Any:
         self._meet(self.read_steps, None, context)
@@ -408,7 +408,7 @@ class FakeNode(
         return twin_service_pb2.GetTwinResponse(twin=twin, height=self.ledger.height)
 
     def GetTwins(self, request: Any, context: Any) -> Any:
-        context.abort(grpc.StatusCode.UNIMPLEMENTED, "as in release 1.0.0")
+        context.abort(grpc.StatusCode.UNIMPLEMENTED, "this fake answers each read by itself")
 
     def ListTwins(self, request: Any, context: Any) -> Any:
         if request.twin_ids or request.page_size == 64:  # a writer asks for models, or ahead

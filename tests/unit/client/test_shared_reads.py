@@ -8,7 +8,6 @@ import grpc
 import pytest
 from grpc.aio import AioRpcError, Metadata
 
-from tests.support.client import clock
 from tests.support.client.looped import looped, until
 from tests.support.ledger.refusals import refused
 from twinledger.client.connection import shared_reads
@@ -134,17 +133,3 @@ async def test_a_lost_call_fails_each_read_and_a_refused_one_is_made_singly():
     node.status = grpc.StatusCode.INVALID_ARGUMENT
     assert await node.read(4, 5) == [-4, -5]
     assert node.calls == [1, [2, 3], [4, 5], 4, 5]
-
-
-@looped
-async def test_a_node_without_the_method_is_not_asked_for_it_again_for_a_while(
-    monkeypatch: pytest.MonkeyPatch,
-):
-    node, now = Node(), clock.put_into(shared_reads, monkeypatch)
-    node.status = grpc.StatusCode.UNIMPLEMENTED
-    assert await node.read(1, 2, 3) == [-1, -2, -3]
-    assert await node.read(4, 5) == [-4, -5]
-    node.status = None
-    now.put_forward(301)
-    assert await node.read(6, 7) == [-6, -7]
-    assert node.calls == [1, [2, 3], 2, 3, 4, 5, [6, 7]]

@@ -27,8 +27,6 @@ _CALLS_AT_ONCE: Final = 2
 """The node works on one call while the client works on the answer to the other."""
 _SPLIT_FROM: Final = 16
 """So many reads are worth two calls, if there is no other in flight."""
-_UNIMPLEMENTED_SECONDS: Final = 300.0
-"""How long a node that lacks the method is not asked for it again. It may be upgraded."""
 
 type CallForMany[Request, Answer] = Callable[
     [Sequence[Request], float], Awaitable[Sequence[Answer | None]]
@@ -56,7 +54,6 @@ class SharedReads[Request, Answer]:
         self._in_flight = 0
         self._is_crowded = False
         """Whether reads have overlapped lately. Otherwise a read does not even wait for a turn."""
-        self._unimplemented_until = 0.0
 
     async def read(
         self,
@@ -77,7 +74,7 @@ class SharedReads[Request, Answer]:
         """
         ends_at = time.monotonic() + seconds
         self._is_crowded |= bool(self._in_flight)
-        if self._is_crowded and time.monotonic() >= self._unimplemented_until:
+        if self._is_crowded:
             answer = await self._shared(request, seconds, together, head_size)
             if answer is not None:
                 return answer
@@ -168,8 +165,6 @@ class SharedReads[Request, Answer]:
         try:
             return await call.send(requests, max(0.0, call.ends_at - time.monotonic()))
         except grpc.aio.AioRpcError as error:
-            if error.code() is grpc.StatusCode.UNIMPLEMENTED:
-                self._unimplemented_until = time.monotonic() + _UNIMPLEMENTED_SECONDS
-            elif from_rpc(error, self._address).code in RETRYABLE:
+            if from_rpc(error, self._address).code in RETRYABLE:
                 raise
             return ()

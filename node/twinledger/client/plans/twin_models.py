@@ -6,7 +6,7 @@ What changes a value that is then signed comes from a proof, or from the own mem
 
 import asyncio
 import time
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable
 from typing import Final
 
 from cachetools import FIFOCache
@@ -144,8 +144,7 @@ class TwinModels:
         async with best_effort(self._session, None):
             for start in range(0, len(wanted), _ASKED_MAX):
                 part = wanted[start : start + _ASKED_MAX]
-                prefix = _common_prefix(part)  # a node of 1.1.0 knows no `twin_ids`
-                request = ListTwinsRequest(twin_ids=part, prefix=prefix, page_size=_ASKED_MAX)
+                request = ListTwinsRequest(twin_ids=part, page_size=_ASKED_MAX)
                 if not await self._list(request) and is_thorough and len(wanted) == 1:
                     await self._session.linearize(None)  # the node may lack only the last block
                     with suppress_codes(Code.TWIN_NOT_FOUND):
@@ -169,8 +168,3 @@ class TwinModels:
             if page.height >= height or twin.twin_id not in self.hints:
                 self.note(twin.twin_id, twin.model)
         return bool(page.twins) and page.height >= height
-
-
-def _common_prefix(texts: Sequence[str]) -> str:
-    first, last = min(texts), max(texts)
-    return first[: next((at for at, it in enumerate(first) if it != last[at]), None)]

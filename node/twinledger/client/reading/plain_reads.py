@@ -36,13 +36,13 @@ from twinledger.core.consortium.governance.proposals import Proposal
 from twinledger.core.consortium.identities import IdentityRecord
 from twinledger.core.ledger.deferred import deferred
 from twinledger.core.ledger.errors import Code, LedgerError
-from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.limits import HOUR_US
 from twinledger.core.proofs.bundle import Bundle
 from twinledger.core.proofs.claims import StateClaim
 from twinledger.core.twins.access_rules import FleetRule
 from twinledger.core.twins.models import ModelRecord
 from twinledger.core.twins.private.bindings import PrivateSeries
-from twinledger.core.twins.series.range_totals import PERIODS_MAX, Totals, combined
+from twinledger.core.twins.series.range_totals import Totals
 from twinledger.core.twins.series.totals import TotalsKey
 from twinledger.v1 import consortium_service_pb2, ledger_service_pb2, twin_service_pb2
 
@@ -53,12 +53,10 @@ else:
     streams = deferred("twinledger.client.reading.streams")
 
 
-def _range_of(
-    keys: Sequence[TotalsKey], *, hourly: bool = False
-) -> twin_service_pb2.GetTotalsRequest:
+def _range_of(keys: Sequence[TotalsKey]) -> twin_service_pb2.GetTotalsRequest:
     twin_id, series, (from_us, _, _) = keys[0]
     return twin_service_pb2.GetTotalsRequest(
-        twin_id=twin_id, series=series, from_us=from_us, to_us=keys[-1].period.to_us, hourly=hourly
+        twin_id=twin_id, series=series, from_us=from_us, to_us=keys[-1].period.to_us
     )
 
 
@@ -179,29 +177,14 @@ class PlainReads:
         twin = await self.twin(twin_id, timeout_seconds)
         return next((each for each in twin.private_series if each.name == series), None)
 
-    async def periods_or_whole(self, keys: Sequence[TotalsKey]) -> list[Totals]:
-        """Returns what `period_totals` does; from a node of 1.1.0 or earlier, their whole range."""
-        request = _range_of(keys)
-        request.periods.extend(key.period.name for key in keys)
-        return await self.totals(request, None)
-
     async def period_totals(self, keys: Sequence[TotalsKey]) -> list[Totals]:
         """Returns the totals of up to a page of periods of one series, given oldest first."""
-        periods, hourly = [key.period for key in keys], _range_of(keys, hourly=True)
-        length_us = hourly.to_us - hourly.from_us
-        if length_us == len(keys) * HOUR_US:
-            return await self.totals(hourly, None)
-        answers = await self.periods_or_whole(keys)
-        if len(answers) == len(keys):
-            return answers
-        if not any(each.first_version for each in answers):
-            return [Totals(each.from_us, each.to_us) for each in periods]
-        if length_us <= min(PERIODS_MAX * HOUR_US, len(keys) * DAY_US):
-            hours = {it.from_us: it for it in await self.totals(hourly, None)}
-            starts_us = (range(each.from_us, each.to_us, HOUR_US) for each in periods)
-            return [combined([hours[it] for it in each]) for each in starts_us]
-        middle = len(keys) // 2
-        return await self.period_totals(keys[:middle]) + await self.period_totals(keys[middle:])
+        request = _range_of(keys)
+        if request.to_us - request.from_us == len(keys) * HOUR_US:
+            request.hourly = True
+        else:
+            request.periods.extend(key.period.name for key in keys)
+        return await self.totals(request, None)
 
     async def trace(
         self, request: twin_service_pb2.TraceRequest, timeout_seconds: float | None

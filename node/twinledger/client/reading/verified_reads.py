@@ -254,8 +254,6 @@ class VerifiedReads:
             await verified_access.twin_version(self._light, keys[0].twin_id, timeout_seconds)
         return periods
 
-    periods_or_whole = period_totals  # nodes of every release prove each period
-
     async def private_series(
         self, twin_id: str, series: str, timeout_seconds: float | None
     ) -> PrivateSeries | None:

@@ -181,9 +181,9 @@ class _Search:
             page: ListTwinsResponse = await node.twins.ListTwins(request, timeout=seconds)
             return page
 
-        async def sign_offs_at(page: ListTwinsResponse, index: int) -> Sequence[SignOff]:
-            if index >= len(page.sign_offs):  # a node of release 1.1.0 or older
-                return (await self._reads.policy(page.twins[index].twin_id, None)).sign_offs
+        def sign_offs_at(page: ListTwinsResponse, index: int) -> Sequence[SignOff]:
+            if len(page.sign_offs) != len(page.twins):
+                raise LedgerError(Code.ANSWER_INCOMPLETE, "a list of twins lacks their sign-offs")
             messages = {each.SerializeToString(): each for each in page.sign_offs[index].sign_offs}
             for raw in messages.keys() - parsed.keys():
                 parsed[raw] = read_sign_off(messages[raw], WIDEST_LIMITS)
@@ -194,7 +194,7 @@ class _Search:
             self._losses.is_in_doubt |= is_own and bool(page.sign_offs)
             parsed.clear()
             for index, twin in enumerate(page.twins):
-                for each in await sign_offs_at(page, index):
+                for each in sign_offs_at(page, index):
                     is_in_force = in_force(each, self._session.time.now_us)
                     if is_in_force and await self._is_lost(each.parties, each.required):
                         where = f"{twin.twin_id} at {each.path}" if each.path else twin.twin_id

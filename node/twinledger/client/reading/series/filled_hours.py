@@ -60,25 +60,20 @@ async def _search(
         yield await _hours(reads, twin_id, series, times_us)
         return
     keys = covering_keys(twin_id, series, times_us.start, times_us.stop, hourly=False)
-    if len(keys) == 1:  # the answer for one month would not show whether the node is an older one
-        keys = [keys[0]._replace(period=each) for each in parts_of(keys[0].period)]
-    periods = await reads.periods_or_whole(keys)
+    if len(keys) == 1:  # the totals of its parts say more, for the same call
+        keys = [keys[0]._replace(period=part) for part in parts_of(keys[0].period)]
+    periods = await reads.period_totals(keys)
     if not (months := [*filter(ever_filled, periods)]):
         return
-    if len(periods) < len(keys):  # an older node would need a call for each month and day
-        size = hour_of(len(times_us) // 2 + HOUR_US - 1)
-    elif all(each.count * HOUR_US >= each.to_us - each.from_us for each in periods):
-        size = _PAGE_US
-    else:
-        to_days, to_hours = (_Divider(reads, keys[0], each) for each in (DAY_US, HOUR_US))
-        while months:
-            days = await to_days.take(months)
-            while days:
-                yield await to_hours.take(days)
+    if all(period.count * HOUR_US >= period.to_us - period.from_us for period in periods):
+        for start in range(0, len(times_us), _PAGE_US):  # so dense that a search saves nothing
+            yield await _hours(reads, twin_id, series, times_us[start:][:_PAGE_US])
         return
-    for start in range(0, len(times_us), size):
-        async for page in _search(reads, twin_id, series, times_us[start:][:size], _PAGE_US):
-            yield page
+    to_days, to_hours = _Divider(reads, keys[0], DAY_US), _Divider(reads, keys[0], HOUR_US)
+    while months:
+        days = await to_days.take(months)
+        while days:
+            yield await to_hours.take(days)
 
 
 async def _hours(reads: Reads, twin_id: str, series: str, times_us: range) -> list[Totals]:
