@@ -32,18 +32,6 @@ _OWN_BODIES: Final = {
         pipeline = self._async.pipeline(window=window, wait=wait, timeout_seconds=timeout_seconds)
         return self._thread.pump(pipeline, window, items)
 """,
-    # Its call blocks, so it runs in the caller's thread. The loop's tasks inherit the terms.
-    "Approvals.ask_for": """
-    @checked
-    def ask_for(
-        self, call: Callable[[], object], *, reason: str, approvers: Sequence[str] = (),
-        expires_seconds: FiniteSeconds = EXPIRES_SECONDS, dry_run: bool = False,
-        timeout_seconds: Seconds | None = None,
-    ) -> AskedApproval:
-        \"""As `Approvals.ask_for`, for a blocking call.\"""
-        terms = AskingTerms(reason, tuple(approvers), expires_seconds, dry_run, timeout_seconds)
-        return asked_by(call, terms)
-""",
 }
 
 _CONTEXT_MANAGER: Final = """
@@ -68,8 +56,6 @@ _OWN_IMPORTS: Final = {
     "Self": "from typing import Self",
     "AbstractContextManager": "from contextlib import AbstractContextManager",
     "checked": "from twinledger.system.arguments.checking import checked",
-    "AskingTerms": "from twinledger.client.records.approvals import AskingTerms",
-    "asked_by": "from twinledger.client.approvals.adapter import asked_by",
     "BlockingConnector": "from twinledger.client.blocking.loop_thread import BlockingConnector",
     "LoopThread": "from twinledger.client.blocking.loop_thread import LoopThread",
 }

@@ -14,6 +14,7 @@ Read in this order:
 * ``tables/`` (CSV, spreadsheets and Parquet) and ``archive/`` (twinledger's own): the readers.
   ``questions`` are what they ask, and ``option_kinds`` says how their options combine.
 * ``importing/``: `ledger.imports`.
+* ``readings/``: `ledger.readings`, for a table of one series.
 * ``exporting/``: `ledger.export`, with ``writers/``.
 
 The names for authors of formats are listed in ``__init__.pyi``.

@@ -19,3 +19,9 @@ BY_KIND_OF_TABLE: Final = {
     "registers": ("id", "model", "model_column", "relate"),
     "relationships": ("source_column", "name_column", "target_column", "relationship"),
 }
+OF_ONE_SERIES: Final = (
+    *("column", "time", "time_format", "zone", "sheet", "encoding", "separator", "decimal"),
+    *("header_row", "unit", "strip_units", "gap", "quality", "good", "table", "ignore"),
+    *("convert", "totals"),
+)
+"""The options that a table of one series takes."""

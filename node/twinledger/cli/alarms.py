@@ -1,22 +1,21 @@
 """`twinledger alarm`: closes the alarms that events open. ``mirror.alarms`` lists them."""
 
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 import click
 
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.arguments import escaping, time_of, unless_assignment
 from twinledger.cli.shell.asking.options import ask, asking_terms
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
-from twinledger.cli.shell.output import print_json, print_sentence, wants_json, warnings_json
+from twinledger.cli.shell.output import sentence
 from twinledger.client import ClosedAlarms, Ledger, Timestamp
-from twinledger.client.internal.writing import ClosingRequest, closing, writer_of
 from twinledger.core.ledger.canonical import INT_MAX
-from twinledger.core.ledger.escapes import escape_path, escape_twin_id
-from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.escapes import escape_path
 from twinledger.core.proofs.wording.phrases import plural
 
 COMMANDS: Final = {
@@ -74,29 +73,22 @@ def close(
     seen_us: int | None,
     reason: str,
     connection: Connection,
-) -> None:
+) -> Answer:
     """Closes a twin's alarms of one name. It needs the right to write event/NAME.
 
     To close rule-failed, rule-migrated or rule-unrelated, the parties of the twin's rules must
     agree: use --ask or --also-sign.
     """
     seen_at = None if seen_us is None else Timestamp(seen_us)
+    terms: dict[str, Any] = {"through_version": through, "seen_at": seen_at, "reason": reason}
 
     async def work(ledger: Ledger) -> ClosedAlarms:
         if asking_terms():
-            request = ClosingRequest(
-                escape_twin_id(twin_id), escape_path(name), through, reason, seen_at
-            )
-            await ask(ledger, (await closing(writer_of(ledger), request, None))[:1])
-        return await ledger.twins.close_alarm(
-            twin_id, name, through_version=through, seen_at=seen_at, reason=reason
-        )
+            await ask(ledger, await ledger.prepare.close_alarm(twin_id, name, **terms))
+        return await ledger.twins.close_alarm(twin_id, name, **terms)
 
     closed = connection.run_up_to_date(work)
-    if wants_json():
-        print_json(to_json(closed) | warnings_json([]))
-    else:
-        print_sentence(_outcome(closed))
+    return Answer(closed, sentence(_outcome(closed)))
 
 
 def _outcome(closed: ClosedAlarms) -> str:

@@ -1,21 +1,22 @@
 """`twinledger approval`: reads, answers and proves approvals. ``shell.asking`` asks for them."""
 
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import aclosing
 from functools import partial
+from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
 import click
 
-from twinledger.cli.conditions import Inspection, inspection_of, print_inspection
+from twinledger.cli.conditions import Inspection, inspection_lines, inspection_of
 from twinledger.cli.mirror.options import Files, files_options
 from twinledger.cli.rules.reading import following_lines, text_and_needs_lines
 from twinledger.cli.shell.advice import next_command
-from twinledger.cli.shell.answers import narrate
+from twinledger.cli.shell.answers import Answer, for_people, is_for_people, narrate
 from twinledger.cli.shell.arguments import hex_bytes
-from twinledger.cli.shell.asking.rendering import party_text, print_operations, print_preview
+from twinledger.cli.shell.asking.rendering import operation_lines, party_text, preview_lines
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import ExampledGroup
@@ -23,15 +24,12 @@ from twinledger.cli.shell.options import full_option, rare_option
 from twinledger.cli.shell.output import (
     confirm,
     explains,
+    fields_text,
     leave_to_explain,
-    print_fields,
-    print_json,
-    print_table,
+    table_text,
     time_text,
-    wants_json,
-    warnings_json,
 )
-from twinledger.cli.shell.proving import proof_options, write_proof
+from twinledger.cli.shell.proving import proof_options, prove_to_file
 from twinledger.cli.shell.rendering import event_lines, is_aside_of_sale
 from twinledger.client import (
     AnsweredApproval,
@@ -43,14 +41,6 @@ from twinledger.client import (
     RuleRecord,
     proofs,
 )
-from twinledger.client.internal.reading import SIGNATURES_MISSING
-from twinledger.client.internal.writing import (
-    Seen,
-    alarm_sentences,
-    buyers_by_admin,
-    digest_of,
-    limit_sentences,
-)
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
@@ -58,9 +48,9 @@ from twinledger.core.ledger.json_form import to_json
 from twinledger.core.ledger.untrusted import legible_quote, printable, shortened
 from twinledger.core.proofs.wording.catalogue import describe
 from twinledger.core.proofs.wording.phrases import listing, without_escapes
+from twinledger.core.queries.seen_alarms import Seen, digest_of
 from twinledger.core.twins.approvals import Seat
 from twinledger.core.twins.rules.records import version_name
-from twinledger.system.warning import warn
 
 _HASH_BYTES: Final = 32
 _CELL_LENGTH_MAX: Final = 60
@@ -97,60 +87,69 @@ def approval() -> None:
     help="Only those below this number.",
 )
 @connection_options
-def list_approvals(closed: bool, limit: int, before: int | None, connection: Connection) -> None:
+def list_approvals(closed: bool, limit: int, before: int | None, connection: Connection) -> Answer:
     """Lists the open approvals that you may read, the newest first."""
 
-    async def work(ledger: Ledger) -> tuple[list[Approval], dict[int, bool]]:
+    async def work(ledger: Ledger) -> Answer:
         listed: list[Approval] = []
         async with aclosing(ledger.approvals.list(closed=closed, before=before or 0)) as approvals:
-            async for each in approvals:
-                listed.append(each)
+            async for approval in approvals:
+                listed.append(approval)
                 if len(listed) > limit:
                     break
-        checked = [] if wants_json() else [it for it in listed if it.status is ApprovalStatus.OPEN]
-        checked.sort(key=lambda each: not each.waits_for_me)
-        return listed, {
-            each.number: bool(
-                (await ledger.approvals.preview(each.number, conditions=False)).outdated
+        next_before = listed[limit - 1].number if len(listed) > limit else None
+        del listed[limit:]
+        record = {"approvals": listed, "next_before": next_before}
+        if not listed:
+            return Answer(
+                record, f"There is no {'' if closed else 'open '}approval that you may read."
             )
-            for each in checked[:_CHECKED_MAX]
-        }
+        outdated = await for_people(partial(_outdated, ledger, listed), dict[int, bool]())
+        return Answer(record, _list_lines(listed, outdated, next_before))
 
-    listed, outdated = connection.run(work)
-    next_before = listed[limit - 1].number if len(listed) > limit else None
-    del listed[limit:]
-    if wants_json():
-        print_json({"approvals": listed, "next_before": next_before})
-        return
-    if not listed:
-        click.echo(f"There is no {'' if closed else 'open '}approval that you may read.")
-        return
+    return connection.run(work)
+
+
+async def _outdated(ledger: Ledger, approvals: Sequence[Approval]) -> dict[int, bool]:
+    """Returns whether the first open approvals are outdated. Those for this identity come first."""
+    checked = [approval for approval in approvals if approval.status is ApprovalStatus.OPEN]
+    checked.sort(key=lambda approval: not approval.waits_for_me)
+    outdated = {}
+    for approval in checked[:_CHECKED_MAX]:
+        preview = await ledger.approvals.preview(approval.number, conditions=False)
+        outdated[approval.number] = bool(preview.outdated)
+    return outdated
+
+
+def _list_lines(
+    approvals: Sequence[Approval], outdated: Mapping[int, bool], next_before: int | None
+) -> Iterator[str]:
     columns = ("NUMBER", "STATUS", "ASKER", "APPROVED", "EXPIRES", "CHANGE", "REASON")
-    print_table(columns, (_row(each, outdated) for each in listed))
-    if any(each.status is ApprovalStatus.OPEN and each.number not in outdated for each in listed):
-        click.echo(f"Only {_CHECKED_MAX} were checked. The other open ones may be outdated.")
+    yield table_text(columns, (_row(approval, outdated) for approval in approvals))
+    if sum(approval.status is ApprovalStatus.OPEN for approval in approvals) > len(outdated):
+        yield f"Only {_CHECKED_MAX} were checked. The other open ones may be outdated."
     if next_before:
-        click.echo(f"There are more: add --before {next_before}.")
-    if waiting := [
-        each.number for each in listed if each.waits_for_me and not outdated.get(each.number)
-    ]:
-        show = next_command(Step.SHOW_APPROVAL, number=waiting[-1])
-        click.echo(f"To read the oldest that waits for you: {show}")
+        yield f"There are more: add --before {next_before}."
+    waiting = [approval.number for approval in approvals if approval.waits_for_me]
+    if current := [number for number in waiting if not outdated.get(number)]:
+        command = next_command(Step.SHOW_APPROVAL, number=current[-1])
+        yield f"To read the oldest that waits for you: {command}"
 
 
-def _row(each: Approval, outdated: Mapping[int, bool]) -> tuple[object, ...]:
-    status = "WAITS FOR YOU" if each.waits_for_me else each.status
-    approved = sum(seat.answer is not None and seat.answer.approves for seat in each.seats)
-    change = without_escapes(describe(each.operations[0], done=False, plain=True))
-    more = f" (and {len(each.operations) - 1} more)" if len(each.operations) > 1 else ""
+def _row(approval: Approval, outdated: Mapping[int, bool]) -> tuple[object, ...]:
+    status = "WAITS FOR YOU" if approval.waits_for_me else approval.status
+    approved = sum(seat.answer is not None and seat.answer.approves for seat in approval.seats)
+    first, *others = approval.operations
+    change = without_escapes(describe(first, done=False, plain=True))
+    more = f" (and {len(others)} more)" if others else ""
     return (
-        each.number,
-        "outdated" if outdated.get(each.number) else status,
-        each.asker,
-        f"{approved} of {each.required}",
-        time_text(each.expires_at_us) if each.closed is None else None,
+        approval.number,
+        "outdated" if outdated.get(approval.number) else status,
+        approval.asker,
+        f"{approved} of {approval.required}",
+        time_text(approval.expires_at_us) if approval.closed is None else None,
         shortened(change, _CELL_LENGTH_MAX) + more,
-        legible_quote(shortened(each.reason, _CELL_LENGTH_MAX)),
+        legible_quote(shortened(approval.reason, _CELL_LENGTH_MAX)),
     )
 
 
@@ -159,27 +158,29 @@ def _row(each: Approval, outdated: Mapping[int, bool]) -> tuple[object, ...]:
 @full_option
 @connection_options
 @files_options
-def show(number: int, full: bool, connection: Connection, files: Files) -> None:
+def show(number: int, full: bool, connection: Connection, files: Files) -> Answer:
     """Shows an approval: who asks for what and why, who has answered, and what it would change.
 
     What it would change is one node's unproven answer. With --full each operation is printed with
     all its fields. A hand-over or a sale begins with the twin's open alarms and its values.
     """
     approval, preview, rules = connection.run(lambda ledger: _read(ledger, number))
-    inspection = inspection_of(number, preview.conditions if preview else (), connection, files)
-    if wants_json():
-        texts: dict[str, object] = {"rules": [*rules.values()]} if rules else {}
-        if inspection.conditions:
-            texts["mirror_alarms"] = inspection.mirror_alarms
-            texts["seen"] = str(inspection.seen)
-        print_json(to_json(approval) | {"preview": preview} | texts | warnings_json([]))
-        return
-    print_inspection(inspection, full=full)
-    _print_approval(approval, preview, rules, full=full)
-    if approval.waits_for_me and not (preview and preview.outdated):
-        click.echo(f"\nTo approve exactly this: {_approving(approval, inspection)}")
-        if any(each.HasField("hand_over") for each in approval.operations):
-            click.echo("If something is wrong with it, add --reservation TEXT, or decline.")
+    inspection = inspection_of(number, preview, connection, files)
+    record = to_json(approval) | {"preview": preview}
+    if rules:
+        record["rules"] = [*rules.values()]
+    if inspection.conditions:
+        record |= {"mirror_alarms": inspection.mirror_alarms, "seen": str(inspection.seen)}
+
+    def lines() -> Iterator[str]:
+        yield from inspection_lines(inspection, full=full)
+        yield from _approval_lines(approval, preview, rules, full=full)
+        if approval.waits_for_me and not (preview and preview.outdated):
+            yield f"\nTo approve exactly this: {_approving(approval, inspection)}"
+            if any(operation.HasField("hand_over") for operation in approval.operations):
+                yield "If something is wrong with it, add --reservation TEXT, or decline."
+
+    return Answer(record, lines())
 
 
 def _approving(approval: Approval, inspection: Inspection) -> str:
@@ -202,12 +203,12 @@ def _seen_height(
     approval: Approval, inspection: Inspection, seen: Seen | None, member: str
 ) -> int | None:
     """Returns up to which block a receiver has seen the alarms; on a terminal it can say so now."""
-    is_taken = any(each.hand_over.receiver == member for each in approval.operations)
+    is_taken = any(operation.hand_over.receiver == member for operation in approval.operations)
     if seen is None and not is_taken:
         return None
     if inspection.is_covered_by(seen):
         return seen.height if seen else 0
-    if sys.stdin.isatty() and not wants_json():
+    if sys.stdin.isatty() and is_for_people():
         confirm("Accept it with these open alarms?", "signed")
         return inspection.seen.height
     alarms = " ".join(inspection.alarm_lines).removesuffix(".")
@@ -221,24 +222,11 @@ async def _read(
 ) -> tuple[Approval, ApprovalPreview | None, dict[str, RuleRecord]]:
     """Returns an approval with its preview, and the versions of rules that it would agree to."""
     approval, rules = await ledger.approvals.get(number), {}
-    for version in dict.fromkeys(it for each in approval.operations for it in _agreed_to(each)):
+    for version in dict.fromkeys(chain.from_iterable(map(_agreed_to, approval.operations))):
         with suppress_codes(Code.UNKNOWN_RULE, Code.BAD_REQUEST):  # it may add that one first
             rules[version] = await ledger.rules.get(version)
     if approval.status is not ApprovalStatus.OPEN:
         return approval, None, rules
-    own, parties = ledger.identity, [seat.party for seat in approval.seats]
-    if (
-        own
-        and own.member in buyers_by_admin(approval.operations, parties)
-        and f"member:{own.member}:admin" in approval.unanswered
-        and not (approval.waits_for_me or own.name == approval.asker)
-    ):
-        text = (
-            f"{own.name} cannot approve this sale: it asks the admins of {own.member}, and no"
-            " delegate, not even one who was admitted since. Have an admin approve it, or have"
-            f" {approval.asker} ask again once there is a delegate."
-        )
-        warn([Finding("APPROVAL_NEEDS_ADMIN", text)])
     return approval, await ledger.approvals.preview(number), rules
 
 
@@ -248,29 +236,30 @@ def _agreed_to(operation: Operation) -> Sequence[str]:
     return operation.transfer_twin.rules
 
 
-def _print_rules(
+def _rule_lines(
     operations: Sequence[Operation], rules: Mapping[str, RuleRecord], *, brief: bool = False
-) -> None:
-    """Prints the text of each version once, however many twins it comes with."""
-    unprinted = {**rules}
-    for each in operations:
-        versions = _agreed_to(each)
-        for rule in [unprinted.pop(it) for it in versions if it in unprinted]:
-            click.echo()
-            if brief and each.HasField("transfer_twin"):
-                narrate(following_lines(rule))
+) -> Iterator[str]:
+    """Yields the text of each version once, however many twins it comes with."""
+    remaining = {**rules}
+    for operation in operations:
+        for version in _agreed_to(operation):
+            if (rule := remaining.pop(version, None)) is None:
+                continue
+            yield ""
+            if brief and operation.HasField("transfer_twin"):
+                yield from following_lines(rule)
             else:
-                click.echo(f"{rule.id}:")
-                narrate(text_and_needs_lines(rule))
+                yield f"{rule.id}:"
+                yield from text_and_needs_lines(rule)
 
 
-def _print_approval(
+def _approval_lines(
     approval: Approval,
     preview: ApprovalPreview | None,
     rules: Mapping[str, RuleRecord],
     *,
     full: bool,
-) -> None:
+) -> Iterator[str]:
     status, closed = str(approval.status), approval.closed
     if closed is not None:
         status += (
@@ -279,7 +268,7 @@ def _print_approval(
         status += f": {legible_quote(closed.reason)}" if closed.reason else ""
     elif preview and preview.outdated:
         status = "outdated"
-    print_fields(
+    yield fields_text(
         [
             ("approval", approval.number),
             ("status", printable(status)),
@@ -291,46 +280,47 @@ def _print_approval(
             ("hash", approval.hash.hex()),
         ]
     )
-    click.echo("\nIt asks for approval to:")
-    print_operations(approval.operations, full=full)
-    _print_rules(approval.operations, rules)
-    click.echo()
-    print_table(("PARTY", "ANSWER", "BY", "TIME", "REASON"), map(_seat_row, approval.seats))
+    yield "\nIt asks for approval to:"
+    yield from operation_lines(approval.operations, full=full)
+    yield from _rule_lines(approval.operations, rules)
+    yield ""
+    yield table_text(("PARTY", "ANSWER", "BY", "TIME", "REASON"), map(_seat_row, approval.seats))
     if preview is not None:
-        print_preview(preview, full=full)
+        yield from preview_lines(preview, full=full)
 
 
-def _print_question(
+def _question_lines(
     approval: Approval,
     preview: ApprovalPreview | None,
     rules: Mapping[str, RuleRecord],
     *,
     full: bool,
-) -> None:
-    """Prints who asks for what and why, and what it would change; all of it after an objection."""
-    has_remarks = any(
-        it.answer and (it.answer.reason or not it.answer.approves) for it in approval.seats
-    )
+) -> Iterator[str]:
+    """Yields who asks for what and why, and what it would change; all of it after an objection."""
+    answers = [seat.answer for seat in approval.seats if seat.answer]
+    has_remarks = any(answer.reason or not answer.approves for answer in answers)
     if full or has_remarks or explains():
-        _print_approval(approval, preview, rules, full=full)
+        yield from _approval_lines(approval, preview, rules, full=full)
         return
-    click.echo(f"{printable(approval.asker)} asks ({legible_quote(approval.reason)}) to:")
-    print_operations(approval.operations, full=full)
-    _print_rules(approval.operations, rules, brief=True)
+    yield f"{printable(approval.asker)} asks ({legible_quote(approval.reason)}) to:"
+    yield from operation_lines(approval.operations, full=full)
+    yield from _rule_lines(approval.operations, rules, brief=True)
     if preview is not None:
-        print_preview(preview, full=full, brief=True)
+        yield from preview_lines(preview, full=full, brief=True)
 
 
 def _is_printed(approval: Approval, preview: ApprovalPreview | None, finding: Finding) -> bool:
     """Returns whether a finding of approving only repeats what was printed before."""
-    conditions = preview.conditions if preview else ()
-    alarms = (" ".join(alarm_sentences(each)) for each in conditions)
-    if finding.code == "RULE_FOLLOWS" or finding in (*alarms, *limit_sentences(conditions)):
+    if finding.code == "RULE_FOLLOWS":
         return True
-    if finding.code in ("RULE_ENDS", "RULE_STARTS") and preview:
-        change = (finding.fields.get("rule"), finding.fields.get("twin"))
-        return change in {(it.rule, it.twin_id) for it in preview.binding_changes}
-    is_sale = all(each.HasField("transfer_twin") for each in approval.operations)
+    if preview is not None:
+        alarms = [" ".join(condition.alarm_sentences) for condition in preview.conditions]
+        if finding in (*alarms, *preview.caveats):
+            return True
+        if finding.code in ("RULE_ENDS", "RULE_STARTS"):
+            binding = (finding.fields.get("rule"), finding.fields.get("twin"))
+            return binding in {(change.rule, change.twin_id) for change in preview.binding_changes}
+    is_sale = all(operation.HasField("transfer_twin") for operation in approval.operations)
     return is_sale and is_aside_of_sale(finding)
 
 
@@ -381,7 +371,7 @@ def approve(
     connection: Connection,
     files: Files,
     **terms: Any,
-) -> None:
+) -> Answer:
     """Prints an approval and approves it for your party. The last one needed executes it.
 
     Nothing is sent if it would fail for a reason other than missing signatures. If it was approved
@@ -390,50 +380,48 @@ def approve(
     """
     approval_hash = None if expected is None else hex_bytes(expected, _HASH_BYTES, "--hash")
     approval, preview, rules = connection.run(lambda ledger: _read(ledger, number))
-    inspection = inspection_of(number, preview.conditions if preview else (), connection, files)
-    if not wants_json():
-        print_inspection(inspection, full=full, brief=True)
-        _print_question(approval, preview, rules, full=full)
-        click.echo()
-        leave_to_explain(partial(_is_printed, approval, preview))
+    inspection = inspection_of(number, preview, connection, files)
+    narrate(inspection_lines(inspection, full=full, brief=True))
+    narrate(_question_lines(approval, preview, rules, full=full))
+    narrate("")
+    leave_to_explain(partial(_is_printed, approval, preview))
     signed, own = approval_hash or approval.hash, connection.target.identity
     if own and signed == approval.hash:
         terms["seen"] = _seen_height(approval, inspection, seen, own.member)
     answered = connection.run(lambda ledger: ledger.approvals.approve(number, signed, **terms))
     dry_run = terms["dry_run"]
-    _print_answer(answered, "Would approve" if dry_run else "Approved", dry_run=dry_run)
+    return _answer_of(answered, "Would approve" if dry_run else "Approved", dry_run=dry_run)
 
 
 @approval.command(example='twinledger approval decline 12 --reason "too worn" --devnet D')
 @_NUMBER
 @_REASON
 @connection_options
-def decline(number: int, reason: str, connection: Connection) -> None:
+def decline(number: int, reason: str, connection: Connection) -> Answer:
     """Declines an approval for your party, for good. It ends once too few parties are left."""
-    _print_answer(connection.run(lambda it: it.approvals.decline(number, reason)), "Declined")
+    answered = connection.run(lambda ledger: ledger.approvals.decline(number, reason))
+    return _answer_of(answered, "Declined")
 
 
 @approval.command(example="twinledger approval withdraw 12 --devnet D")
 @_NUMBER
 @_REASON
 @connection_options
-def withdraw(number: int, reason: str, connection: Connection) -> None:
+def withdraw(number: int, reason: str, connection: Connection) -> Answer:
     """Ends an approval that you, or an identity of the member that you administer, asked for."""
-    _print_answer(connection.run(lambda it: it.approvals.withdraw(number, reason)), "Withdrew")
+    answered = connection.run(lambda ledger: ledger.approvals.withdraw(number, reason))
+    return _answer_of(answered, "Withdrew")
 
 
-def _print_answer(answered: AnsweredApproval, verb: str, *, dry_run: bool = False) -> None:
-    if wants_json():
-        print_json(to_json(answered) | {"executed": answered.executed} | warnings_json([]))
-        return
+def _answer_of(answered: AnsweredApproval, verb: str, *, dry_run: bool = False) -> Answer:
     receipt, number = answered.receipt, answered.approval.number
     block = f" in block {receipt.height}" if receipt and not dry_run else ""
-    click.echo(f"{verb} approval {number}{block}. {_outcome_text(answered, dry_run)}")
+    lines = [f"{verb} approval {number}{block}. {_outcome_text(answered, dry_run)}"]
     if dry_run:
-        click.echo("Nothing was changed. This is one node's unproven answer.")
+        lines.append("Nothing was changed. This is one node's unproven answer.")
     elif receipt and answered.executed:
-        for line in event_lines(receipt)[receipt.approvals[0].position + 1 :]:
-            click.echo(line)
+        lines += event_lines(receipt)[receipt.approvals[0].position + 1 :]
+    return Answer(to_json(answered) | {"executed": answered.executed}, lines)
 
 
 def _outcome_text(answered: AnsweredApproval, dry_run: bool) -> str:
@@ -447,7 +435,7 @@ def _outcome_text(answered: AnsweredApproval, dry_run: bool) -> str:
     text, parties = f"It {was} NOT executed", printable(listing(answered.waits_for))
     if answered.code:
         text += f" ({': '.join(filter(None, (answered.code, answered.detail)))})"
-        if answered.code not in SIGNATURES_MISSING:
+        if not answered.lacks_signatures:
             return f"{text}. It stays open: approve it again once that is mended."
     others = parties or "another identity of the parties, with a valid key and the rights"
     return f"{text} yet." if dry_run else f"{text}, and waits for {others}."
@@ -456,9 +444,9 @@ def _outcome_text(answered: AnsweredApproval, dry_run: bool) -> str:
 @approval.command(example="twinledger approval prove 12 --out sale.proof --devnet D")
 @_NUMBER
 @proof_options
-def prove(number: int, head: Path | None, out: Path, connection: Connection) -> None:
+def prove(number: int, head: Path | None, out: Path, connection: Connection) -> Answer:
     """Writes a file that proves what was asked, each answer with its signature, and the outcome.
 
     Anyone can check the file with `twinledger verify`, offline.
     """
-    write_proof(proofs.approval(number), head, out, connection)
+    return prove_to_file(proofs.approval(number), head, out, connection)

@@ -37,12 +37,12 @@ from twinledger.client import (
     operations,
     proofs,
 )
-from twinledger.client.internal.writing import audience
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.untrusted import printable
 from twinledger.core.proofs.wording.phrases import plural
 from twinledger.core.twins.models.describing import Part, label, parts_by_path
 from twinledger.core.twins.models.records import CHECKED_PREFIX
+from twinledger.core.twins.private.retention import audience
 from twinledger.system.files import paths, platform
 from twinledger.system.files.user_files import (
     errors_naming,

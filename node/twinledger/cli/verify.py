@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, BinaryIO, Final
 
 import click
 
+from twinledger.bulk.readings.sample_files import SampleFile, SampleSource
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.table import argument
 from twinledger.cli import verify_page
@@ -19,7 +20,6 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import report
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import explains
-from twinledger.cli.shell.sample_files import SampleFile, SampleSource
 from twinledger.cli.shell.table_options import series_options
 from twinledger.cli.verify_page import InputFile, Inputs
 from twinledger.core.consortium.recovery.file import RecoveryFile

@@ -13,6 +13,9 @@ from twinledger.bulk.importing.plan import ImportResult as ImportResult
 from twinledger.bulk.questions import FileAmbiguous as FileAmbiguous
 from twinledger.bulk.questions import FileAnswer as FileAnswer
 from twinledger.bulk.questions import FileQuestion as FileQuestion
+from twinledger.bulk.readings.recording import Readership as Readership
+from twinledger.bulk.readings.recording import RecordedSeries as RecordedSeries
+from twinledger.bulk.readings.sample_files import SampleSource as SampleSource
 from twinledger.client import offline as offline
 from twinledger.client import operations as operations
 from twinledger.client import proofs as proofs
@@ -33,6 +36,7 @@ from twinledger.client.custody import HandOver as HandOver
 from twinledger.client.delivery.batcher import Batcher as Batcher
 from twinledger.client.delivery.recording import RecordingError as RecordingError
 from twinledger.client.delivery.recording import Unrecorded as Unrecorded
+from twinledger.client.delivery.screening import Screening as Screening
 from twinledger.client.delivery.window import TransactionResult as TransactionResult
 from twinledger.client.governing.allowances import MemberUse as MemberUse
 from twinledger.client.governing.review import Activation as Activation
@@ -74,6 +78,7 @@ from twinledger.client.records.content import HolderState as HolderState
 from twinledger.client.records.content import HolderStatus as HolderStatus
 from twinledger.client.records.content import OpenedContent as OpenedContent
 from twinledger.client.records.content import Phase as Phase
+from twinledger.client.records.content import PreparedChange as PreparedChange
 from twinledger.client.records.content import Progress as Progress
 from twinledger.client.records.content import SeriesHolder as SeriesHolder
 from twinledger.client.records.content import SeriesStatus as SeriesStatus
@@ -110,7 +115,7 @@ from twinledger.client.rule_text import Checked as Checked
 from twinledger.client.rule_text import InvalidRule as InvalidRule
 from twinledger.client.rules import AddedRule as AddedRule
 from twinledger.client.samples import Samples as Samples
-from twinledger.client.sending.consent import allow_implausible as allow_implausible
+from twinledger.client.sending.signing import sign_offline as sign_offline
 from twinledger.client.sending.transactions import OutcomeUnknown as OutcomeUnknown
 from twinledger.client.sending.transactions import SignedTransaction as SignedTransaction
 from twinledger.client.wire import PropertyValue as PropertyValue
@@ -127,6 +132,7 @@ from twinledger.core.consortium.members import Member as Member
 from twinledger.core.consortium.nodes import Node as Node
 from twinledger.core.inputs.findings import Finding as Finding
 from twinledger.core.inputs.findings import Weight as Weight
+from twinledger.core.inputs.fitting import Slot as Slot
 from twinledger.core.ledger.canonical import Timestamp as Timestamp
 from twinledger.core.ledger.content.collection_statement import (
     CollectionStatement as CollectionStatement,
@@ -172,6 +178,7 @@ from twinledger.core.twins.records import Series as Series
 from twinledger.core.twins.series.corrections import Correction as Correction
 from twinledger.core.twins.series.corrections import SampleChange as SampleChange
 from twinledger.core.twins.series.range_totals import Totals as Totals
+from twinledger.system.consent import allow_implausible as allow_implausible
 from twinledger.system.credentials.identity import Identity as Identity
 from twinledger.system.credentials.profile import Profile as Profile
 from twinledger.system.credentials.profile import TrustedNode as TrustedNode

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Sequence
 
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
+from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.rulebook import Rulebook
 from twinledger.client.plans.consequences.terms import sale_warning
 from twinledger.client.plans.writer import Writer
@@ -13,9 +14,16 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.core.consortium.governance.features import Feature
+from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.names import MemberName, member_of
-from twinledger.core.twins.access_rules import Effect, FleetRule, Permission, permissions_under
+from twinledger.core.twins.access_rules import (
+    Effect,
+    FleetRule,
+    Permission,
+    Subject,
+    permissions_under,
+)
 from twinledger.core.twins.fleets import fleet_name
 from twinledger.system.arguments.checking import checked_methods
 from twinledger.system.arguments.forms import Count, Seconds, Time
@@ -254,6 +262,42 @@ class AccessControl:
         operation.transfer_twin.keeps_custody = keep_custody
         return await self._writer.commit(operation, timeout_seconds, authors)
 
+    async def findings(self, operation: Operation) -> list[Finding]:
+        """Returns what the author of a grant, a denial or a sign-off should know. It only reads.
+
+        NO_SUCH_MEMBER names each member that does not exist. The ledger accepts such a name, since
+        the member may join later; more often it is misspelt. FLEET_SCOPE says which twins a fleet
+        right covers.
+        """
+        findings = await self._unknown_members(operation)
+        if name := operation.put_fleet_rule.model:
+            model_names = await self._writer.planner.resolver.names([name])
+            findings.append(_fleet_scope(model_names.resolve(name, any_version=True)))
+        return findings
+
+    async def _unknown_members(self, operation: Operation) -> list[Finding]:
+        texts = (
+            operation.put_access_rule.rule.subject,
+            operation.put_fleet_rule.rule.subject,
+            *operation.put_sign_off.sign_off.parties,
+        )
+        subjects = [Subject.parse(text) for text in texts if text]
+        named = {member_of(subject.identity) for subject in subjects if subject.identity}
+        named |= {subject.member for subject in subjects if subject.member}
+        if not named:
+            return []
+        state = await self._reads.consortium(None, allow_uncertified=True)
+        members = [member.name for member in state.consortium.members]
+        known = f"The members: {', '.join(members)}."
+        return [
+            Finding(
+                "NO_SUCH_MEMBER",
+                f"There is no member {name}, so this applies to nobody. {known}",
+                member=name,
+            )
+            for name in sorted(named.difference(members))
+        ]
+
     async def policy(
         self, twin_id: TwinName, *, timeout_seconds: Seconds | None = None
     ) -> TwinPolicy:
@@ -294,6 +338,18 @@ class AccessControl:
         return [permissions_under(agreed.protocol_in_force)]
 
 
+def _fleet_scope(model: str) -> Finding:
+    """Returns the note that says which twins a fleet right for an id or a label covers."""
+    kinds = f"the free label {model}"
+    if model != fleet_name(model):
+        kinds = f"any version or subtype of {fleet_name(model)}"
+    text = (
+        f"This covers every twin with {kinds} that your member owns, now or later, except where a"
+        " sign-off for administer guards the path. Every identity can see this right."
+    )
+    return Finding("FLEET_SCOPE", text, Weight.NOTE)
+
+
 async def transferring(
     session: Session,
     twin_id: str,
@@ -301,7 +357,7 @@ async def transferring(
     rules: Sequence[str] | None,
     expected_version: int | None,
     timeout_seconds: float | None,
-) -> operations.Operation:
+) -> Operation:
     """Returns the operation of `AccessControl.transfer`."""
     may_follow = rules is None or len(rules) > 0
     coming = await following(session, twin_id, new_owner, timeout_seconds) if may_follow else ()

@@ -21,7 +21,6 @@ from twinledger.client.records.custody import Custody
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Twin
-from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger import names
@@ -129,7 +128,6 @@ class CustodyChanges:
             LedgerError: NOT_CUSTODIAN, HAND_OVER_PENDING, PARTS_UNDECIDED, BAD_HAND_OVER,
                 BAD_HAND_OVER_TIME or PROTOCOL_TOO_OLD among others, before anything is sent.
         """
-        refuse_if_asking("a hand-over asks for approval by itself")
         writer, seconds = self._writer, timeout_seconds
         request = HandOverRequest(twin_id, receiver, at, note, with_parts, relationship)
         signers = [*writer.co_authors(authors), *writer.sender.co_authors]

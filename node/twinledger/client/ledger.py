@@ -1,7 +1,8 @@
 """`Ledger`, the connected client: the entry point of every call of the SDK."""
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterable, Iterable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterable, Callable, Iterable, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import replace
 from functools import cached_property, partial
 from pathlib import Path
@@ -36,9 +37,7 @@ from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import TwinUpdate
-from twinledger.client.sending.asking import current_adapter
-from twinledger.client.sending.consent import consenting
-from twinledger.client.sending.sender import Sender, receipt_of
+from twinledger.client.sending.sender import ObservedSender, Sender, receipt_of
 from twinledger.client.sending.signing import sign_together
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput, read_body
 from twinledger.consensus import NodeId
@@ -50,6 +49,7 @@ from twinledger.core.ledger.heads.endorsement import KeyEndorsement
 from twinledger.system.arguments.checking import checked_methods
 from twinledger.system.arguments.forms import READ_LATER, Count, FiniteSeconds, Seconds
 from twinledger.system.arguments.names import TwinPrefix
+from twinledger.system.consent import consenting
 from twinledger.system.credentials.identity import Identity
 from twinledger.system.credentials.profile import Profile
 from twinledger.system.node_status import NodeStatus
@@ -57,11 +57,12 @@ from twinledger.system.warning import LedgerWarning, warn
 
 if TYPE_CHECKING:
     from twinledger.bulk.importing import imports as imports_module
+    from twinledger.bulk.readings import readings as readings_module
     from twinledger.client import access as access_module
     from twinledger.client import custody as custody_module
     from twinledger.client import identities as identities_module
     from twinledger.client import models as models_module
-    from twinledger.client import operated_node, series_reads
+    from twinledger.client import operated_node, preparing, series_reads
     from twinledger.client import predictions as predictions_module
     from twinledger.client import rules as rules_module
     from twinledger.client import twins as twins_module
@@ -69,6 +70,7 @@ if TYPE_CHECKING:
     from twinledger.client.content import contents
     from twinledger.client.correcting import proving
     from twinledger.client.delivery import pipeline as pipeline_module
+    from twinledger.client.delivery import screening as screening_module
     from twinledger.client.delivery import window as window_module
     from twinledger.client.governing import governance as governance_module
     from twinledger.client.private_series import transport
@@ -84,6 +86,7 @@ else:
     custody_module = deferred("twinledger.client.custody")
     approvals_module = deferred("twinledger.client.approvals.approvals")
     pipeline_module = deferred("twinledger.client.delivery.pipeline")
+    screening_module = deferred("twinledger.client.delivery.screening")
     window_module = deferred("twinledger.client.delivery.window")
     contents = deferred("twinledger.client.content.contents")
     proving = deferred("twinledger.client.correcting.proving")
@@ -92,8 +95,10 @@ else:
     governance_module = deferred("twinledger.client.governing.governance")
     identities_module = deferred("twinledger.client.identities")
     imports_module = deferred("twinledger.bulk.importing.imports")
+    readings_module = deferred("twinledger.bulk.readings.readings")
     operated_node = deferred("twinledger.client.operated_node")
     predictions_module = deferred("twinledger.client.predictions")
+    preparing = deferred("twinledger.client.preparing")
     series_reads = deferred("twinledger.client.series_reads")
     rules_module = deferred("twinledger.client.rules")
     twins_module = deferred("twinledger.client.twins")
@@ -171,6 +176,11 @@ class Ledger:
         )
 
     @cached_property
+    def readings(self) -> "readings_module.Readings":
+        """Records one series from a typed value or from a table."""
+        return readings_module.Readings(self._writer, self.twins)
+
+    @cached_property
     def access(self) -> "access_module.AccessControl":
         """Changes, reads and explains the policies of twins."""
         return access_module.AccessControl(self._session, self._writer, self._reads)
@@ -179,6 +189,11 @@ class Ledger:
     def approvals(self) -> "approvals_module.Approvals":
         """Asks other identities to agree to a change, and answers them."""
         return approvals_module.Approvals(self._session, self._writer, self._reads)
+
+    @cached_property
+    def prepare(self) -> "preparing.Preparations":
+        """Builds the operations of sales, migrations and the like, for `approvals.ask`."""
+        return preparing.Preparations(self._writer, self._opener)
 
     @cached_property
     def custody(self) -> "custody_module.CustodyChanges":
@@ -230,6 +245,31 @@ class Ledger:
         Transactions, identities, rules and proposals expire by this time.
         """
         return self._session.time.now_us
+
+    def with_options(
+        self,
+        *,
+        co_signers: Sequence[Identity] = (),
+        refuse_misfits: bool = False,
+        before_signing: Callable[[Sequence[Operation]], None] | None = None,
+        around_sending: Callable[[SignedTransaction], AbstractContextManager[object]] | None = None,
+    ) -> Ledger:
+        """Returns a client on the same connection, with options for all of its transactions.
+
+        They also apply to the transactions that a call builds by itself, as for an import. They
+        replace this client's options. The functions are called in the event loop.
+
+        Args:
+            co_signers: The identities that sign after the authors.
+            refuse_misfits: Refuse a private value that does not fit its model, instead of warning.
+            before_signing: Gets the operations of each transaction, and may raise to refuse them.
+            around_sending: Returns a context that lasts until a transaction's outcome is known.
+                `submit_many` does not use it, since that call yields each outcome.
+        """
+        session = self._session
+        sender = ObservedSender(session, co_signers, self._sender, before_signing, around_sending)
+        writer = Writer(session, self._reads, self._writer.planner, sender, refuse_misfits)
+        return Ledger(session, self._reads, (writer, self._opener))
 
     def sign(
         self,
@@ -304,8 +344,6 @@ class Ledger:
         if authors or public or allow_commands:
             raise LedgerError(Code.BAD_REQUEST, "pass authors, public and allow_commands to `plan`")
         await self._writer.planner.forms.check_current(what, timeout_seconds)
-        if ask := current_adapter():
-            await ask(self._writer, what, ())
         with consenting(what.public):
             return await self._writer.submit(what, timeout_seconds, wait)
 
@@ -441,7 +479,7 @@ class Ledger:
                 single transaction is in its result.
         """
         pipeline = self.pipeline(window=window, wait=wait, timeout_seconds=timeout_seconds)
-        async for result in pipeline_module.results_of(pipeline, items):
+        async for result in pipeline.results(items):
             yield result
 
     def pipeline(
@@ -450,11 +488,27 @@ class Ledger:
         window: Count = WINDOW,
         wait: Wait = Wait.COMMITTED,
         timeout_seconds: Seconds | None = None,
+        on_signed_again: Callable[[int, SignedTransaction], None] | None = None,
     ) -> "pipeline_module.Pipeline":
-        """Returns the pipeline behind `submit_many`, for callers that drive it with `sign_many`."""
+        """Returns the pipeline behind `submit_many`, for callers that drive it with `sign_many`.
+
+        An item that needs another form is signed again. `on_signed_again` then gets its position
+        and the new transaction before that is sent, and may raise a LedgerError to end the item.
+        """
         return pipeline_module.Pipeline(
-            self._writer, window=window, wait=wait, timeout_seconds=timeout_seconds
+            self._writer,
+            window=window,
+            wait=wait,
+            timeout_seconds=timeout_seconds,
+            on_signed_again=on_signed_again,
         )
+
+    def screening(self, *, dry_run: bool = False) -> "screening_module.Screening":
+        """Returns the checks for a file of transactions, to make before `submit_many` sends any.
+
+        With `dry_run`, old samples that would command a machine are a warning and not an error.
+        """
+        return screening_module.Screening(self._writer, self.content, is_dry_run=dry_run)
 
     async def transaction(
         self, transaction_id: bytes, *, timeout_seconds: Seconds | None = None

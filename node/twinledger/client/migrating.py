@@ -112,6 +112,15 @@ class Migration:
         await self._warn_of_writers(twin)
         return await until_current(transaction, attempt, renew, "Pause the twin's writers")
 
+    async def for_approval(self) -> list[Operation]:
+        """Returns the migration's transaction, or raises DoesNotFit without asking the ledger."""
+        twin = await self._twin(self.twin_id)
+        with suppress_codes(Code.MODEL_NOT_FOUND):  # the ledger rejects that
+            if misfits := await self._misfits():
+                raise DoesNotFit(misfits)
+        await self._warn_of_writers(twin)
+        return await self._operations(twin)
+
     async def _warn_of_writers(self, twin: Twin) -> None:
         """No operation can expect a model, so a value that was made for the old one may follow."""
         old = await self.writer.planner.models.get(twin.model)

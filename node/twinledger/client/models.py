@@ -15,8 +15,6 @@ from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.model_records import completed, resolve, with_needed
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.sending.asking import refuse_if_asking
-from twinledger.client.sending.consent import consenting
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.namespaces import require_namespaces
@@ -37,6 +35,7 @@ from twinledger.core.twins.private.defaults import (
 )
 from twinledger.system.arguments.checking import checked_methods
 from twinledger.system.arguments.forms import Seconds
+from twinledger.system.consent import consenting
 from twinledger.system.files.user_files import hidden_model_files, read_model_files
 from twinledger.system.warning import warn
 from twinledger.v1 import consortium_service_pb2
@@ -127,8 +126,6 @@ class Models:
         for repeats_left in reversed(range(len(models) + 1)):
             try:
                 plan = await registrations(self._writer, models, timeout_seconds)
-                if len(plan) > 1:
-                    refuse_if_asking(f"the models need {len(plan)} transactions")
                 for transaction in plan:
                     receipt = await self._writer.commit_all(transaction, timeout_seconds)
                     receipts.append(receipt)

@@ -9,7 +9,6 @@ from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Pairs, samples_by_series
-from twinledger.client.sending.consent import consenting
 from twinledger.client.series_reads import SeriesReader
 from twinledger.client.wire import Value
 from twinledger.core.inputs.times import microseconds
@@ -26,6 +25,7 @@ from twinledger.core.predictions.form import (
 from twinledger.system.arguments.checking import checked_methods
 from twinledger.system.arguments.forms import FiniteSeconds, Seconds, Time
 from twinledger.system.arguments.names import PathName, TwinName
+from twinledger.system.consent import consenting
 
 
 @frozen

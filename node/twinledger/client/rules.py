@@ -28,8 +28,6 @@ from twinledger.client.reading.verified_reads import Reads, VerifiedReads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.rules import FanOutProgress, RuleRecord, TriggeredRule, TwinRule
 from twinledger.client.rule_text import Checked, InvalidRule, heading, require_protocol
-from twinledger.client.sending.asking import refuse_if_asking
-from twinledger.client.sending.consent import consenting
 from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.core.inputs.findings import Finding, findings
@@ -45,6 +43,7 @@ from twinledger.core.twins.rules.well_formed import read_definition
 from twinledger.system.arguments.checking import checked_methods
 from twinledger.system.arguments.forms import Seconds
 from twinledger.system.arguments.names import TwinName
+from twinledger.system.consent import consenting
 from twinledger.system.credentials.identity import Identity
 from twinledger.system.files.user_files import read_rule_file
 from twinledger.system.warning import warn
@@ -206,7 +205,7 @@ class RuleRegistry:
         It replaces any other version of that rule. The number is required, so that a version which
         was added meanwhile is never accepted unseen. Each of its `pitfalls`, such as a missing
         right, is first issued as a `LedgerWarning`. If the version that it replaces has parties,
-        `authors` lists all signers, this member's first; or use `Approvals.ask_for`. A version that
+        `authors` lists all signers, this member's first; or use `Approvals.ask`. A version that
         reads a private series, which it cannot see, needs `ignore_rules`. One that `writes without
         a grant` needs `grant_writes`.
 
@@ -312,7 +311,6 @@ class RuleRegistry:
         Raises:
             LedgerError: RULE_NOT_DUE, TWIN_NOT_FOUND or ACCESS_DENIED among others.
         """
-        refuse_if_asking("a trigger needs nobody's approval")
         operation, seconds = operations.trigger_rule(self.full_name(name), twin_id), timeout_seconds
         read = partial(self._binding, operation.trigger_rule.rule, twin_id, seconds)
         await require_feature(self._session, Feature.TRIGGERS, seconds)

@@ -14,17 +14,16 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.shortenings import Shortening
 from twinledger.client.samples import Pairs, Samples, samples_by_series
-from twinledger.client.sending.consent import Consent, consenting, declared_paths
 from twinledger.client.wire import Value
 from twinledger.core.inputs.times import microseconds
 from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.deferred import deferred
-from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.twins.series.corrections import Correction, SampleChange
 from twinledger.core.twins.series.range_totals import Totals
 from twinledger.system.arguments.checking import checked_methods
 from twinledger.system.arguments.forms import Between, Count, Microseconds, Seconds, Time
 from twinledger.system.arguments.names import PathName, TwinName
+from twinledger.system.consent import Consent, consenting, declared_paths
 from twinledger.system.credentials.identity import Identity
 
 if TYPE_CHECKING:
@@ -159,11 +158,7 @@ class TwinSeries:
         finish a period that an error has interrupted.
         """
         corrector = self._corrector(twin_id, series, reason, samples, authors, timeout_seconds)
-        wanted = [corrector_module.Wanted.of(time, old, withdrawn=True)]
-        if until is not None:
-            if old is not None:
-                raise LedgerError(Code.BAD_REQUEST, "give either until or old")
-            wanted = await periods.withdrawals(corrector, microseconds(time), microseconds(until))
+        wanted = await periods.withdrawals(corrector, time, until, old)
         with consenting(public, allow_commands):
             return await corrector.run(wanted, dry_run=dry_run)
 

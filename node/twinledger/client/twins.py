@@ -19,22 +19,23 @@ from twinledger.client.records.differences import TwinDiff, differences
 from twinledger.client.records.receipts import TransactionReceipt, Wait
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
-from twinledger.client.sending.asking import refuse_if_asking
-from twinledger.client.sending.consent import consenting
 from twinledger.client.twin_series import TwinSeries
-from twinledger.client.wire import Value
+from twinledger.client.wire import PropertyValue, Value
+from twinledger.core.inputs.fitting import Slot
 from twinledger.core.ledger.deferred import deferred
 from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import escape_path
 from twinledger.core.queries.trace import MAX_TWINS, Direction
 from twinledger.core.twins.commands import Command
 from twinledger.system.arguments.checking import checked_methods, unchecked
 from twinledger.system.arguments.forms import Count, FiniteSeconds, Seconds, Time
 from twinledger.system.arguments.names import LinkName, PathName, TwinName, TwinPrefix
+from twinledger.system.consent import consenting
 from twinledger.system.credentials.identity import Identity
 from twinledger.system.rpc import RETRYABLE, NotAccepted
 
 if TYPE_CHECKING:
-    from twinledger.client import alarms, commands, migrating, series_reads
+    from twinledger.client import alarms, commands, migrating, parsing, series_reads
     from twinledger.client.content import staging
     from twinledger.client.private_series.reading import latest
     from twinledger.client.reading import streams
@@ -42,6 +43,7 @@ else:
     commands = deferred("twinledger.client.commands")
     staging = deferred("twinledger.client.content.staging")
     migrating = deferred("twinledger.client.migrating")
+    parsing = deferred("twinledger.client.parsing")
     latest = deferred("twinledger.client.private_series.reading.latest")
     series_reads = deferred("twinledger.client.series_reads")
     streams = deferred("twinledger.client.reading.streams")
@@ -93,7 +95,6 @@ class Twins(TwinSeries):
         if readers is None:
             self._opener.private.check(twin_id, operation.create_twin.changes)
             return await self._writer.commit(operation, timeout_seconds)
-        refuse_if_asking("it would hold a private value")
         self._session.check_private_write()
         sources = staging.value_sources(operation.create_twin.changes, self._session.limits)
         stager = staging.Stager(self._writer, self._opener)
@@ -369,7 +370,7 @@ class Twins(TwinSeries):
         private series, can share a version: give the listed `seen_at_us` as `seen_at`, and the
         closing covers nothing that came later. It needs protocol 2, and write at event/NAME.
         For `rule-failed`, `rule-migrated` and `rule-unrelated`, the parties of the twin's rules
-        must sign too: `authors` then lists all signers; or use `Approvals.ask_for`.
+        must sign too: `authors` then lists all signers; or ask, with `Ledger.prepare`.
 
         Raises:
             LedgerError: NO_OPEN_ALARM if the twin's history shows that there is none, or
@@ -377,6 +378,46 @@ class Twins(TwinSeries):
         """
         request = alarms.ClosingRequest(twin_id, name, through_version, reason, seen_at)
         return await alarms.close(self._writer, request, timeout_seconds, authors=authors)
+
+    async def parse(
+        self,
+        twin_id: TwinName,
+        texts: Mapping[str, str],
+        *,
+        slot: Slot = Slot.REPORTED,
+        model: str | None = None,
+        strict: bool = False,
+    ) -> dict[str, PropertyValue]:
+        """Reads typed texts, such as `0071` or `3 bar`, as the twin's model means them.
+
+        Without a model, a text is the number or the JSON that it looks like, or else itself.
+
+        Args:
+            twin_id: The twin.
+            texts: The texts, by path. That of a relationship's property is NAME/KEY.
+            slot: What the values are for.
+            model: The model that the twin is about to get, as in `create`.
+            strict: Refuse a value that the model does not take, and do not leave that to the write.
+
+        Raises:
+            LedgerError: NUMBER_AMBIGUOUS, UNIT_MISMATCH; with `strict` also MODEL_VIOLATION.
+        """
+        if model is not None:
+            model = await self._writer.planner.resolver.of_new_twin(model)
+        parser, values = parsing.Parser(self._writer, twin_id, model), {}
+        for name, text in texts.items():
+            path = name if slot is Slot.RELATIONSHIP else escape_path(name)
+            if slot is Slot.SERIES:
+                values[name] = await parser.sample(path, text)
+            else:
+                values[name] = await parser.value(slot, path, text)
+            if strict:
+                await parser.require_fit(slot, path, values[name])
+        return values
+
+    async def units(self, twin: Twin) -> dict[str, str]:
+        """Returns the units that a twin's model gives its properties and series, by path."""
+        return await parsing.units_of(self._writer.planner.models, twin)
 
     async def get(
         self,

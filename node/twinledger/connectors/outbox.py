@@ -16,15 +16,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple, Self
 
 from twinledger.client import Identity, Ledger, Profile, PropertyValue, Value, connect
-from twinledger.client.internal.writing import (
-    Consent,
-    Keep,
-    Privacy,
-    consenting,
-    declared_paths,
-    from_message,
-    to_message,
-)
+from twinledger.client.internal.writing import Keep, Privacy, from_message, to_message
 from twinledger.connectors.courier import LEDGER
 from twinledger.connectors.delivery import Delivery
 from twinledger.connectors.private_table import Series
@@ -39,6 +31,7 @@ from twinledger.core.ledger.errors import Code, LedgerError, as_ledger_error
 from twinledger.core.ledger.escapes import path_name
 from twinledger.core.ledger.untrusted import first_few
 from twinledger.core.proofs.wording.phrases import plural
+from twinledger.system.consent import Consent, consenting, declared_paths
 from twinledger.system.rpc import RETRYABLE, cancel_and_wait
 
 MARKS_MAX: Final = 200_000

@@ -6,10 +6,11 @@ from contextlib import aclosing
 from typing import Final
 
 from twinledger.client import Ledger, Permission, Section, Twin
-from twinledger.client.internal.reading import for_each, overlap
+from twinledger.client.internal.reading import for_each
 from twinledger.client.internal.writing import writer_of
 from twinledger.connectors.readings import Kind, Row
 from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.names import overlap
 
 REJECTIONS_MAX: Final = 32
 """How many transactions the ledger may reject before one node's word sets readings aside."""

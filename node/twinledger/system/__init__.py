@@ -9,6 +9,7 @@ The parts are independent, so read the one that you need:
 * ``node_status`` and ``metrics``: a node's status, and gauges for Prometheus.
 * ``node_addresses``: mistakes in the addresses and certificates of nodes.
 * ``warning``: passes findings to the calling program, or to the command that prints them.
+* ``consent``: the refusals that the calling program or command has overridden.
 * ``arguments``: checks of public functions' arguments against their annotations.
 * ``plugins``: finds the installed formats and connectors.
 """

@@ -21,8 +21,7 @@ from scripts.benchmark.chain import BLOCK_US, TIME_US, Chain
 from scripts.benchmark.machine import cpu_seconds
 from scripts.benchmark.parts import disk
 from scripts.benchmark.systems import ledger
-from twinledger.bulk.tables.mapping import TableMapping
-from twinledger.cli.shell.sample_files import read_source
+from twinledger.bulk.readings.sample_files import SampleSource
 from twinledger.client import Ledger, Operation, Samples, operations
 from twinledger.client.delivery.loads import operations_of, pack
 from twinledger.core.ledger.limits import DEFAULT_LIMITS
@@ -168,7 +167,7 @@ def main(seconds: float, file: Path | None) -> None:
         click.echo(f"| {sampling.description} | {kept:.1f} | {pruned:.1f} |")
     if file is not None:
         # The zone has no bearing on the size.
-        content = read_source(file, TableMapping(), "", as_text=False, default_zone="UTC").usual()
+        content = SampleSource.read(file, default_zone="UTC").usual()
         flush = {ledger.twin_name(0): {"flow": Samples(content.times_us, content.values)}}
         kept, pruned = (_growth([], [flush], each) for each in (False, True))
         click.echo(f"| {file.name}, imported | {kept:.1f} | {pruned:.1f} |")

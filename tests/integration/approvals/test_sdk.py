@@ -18,9 +18,9 @@ from twinledger.client import (
     Ledger,
     LedgerError,
     Permission,
+    SampleChange,
     Samples,
     Timestamp,
-    connect_sync,
     proofs,
 )
 from twinledger.client import operations as op
@@ -65,8 +65,8 @@ def test_the_proof_of_an_approval_has_each_signature_and_no_part_can_be_swapped(
     async def story(people: People) -> None:
         seller, buyer, _, ben = people
         await seller.twins.create("cell-1")
-        asked = await seller.approvals.ask_for(
-            lambda: seller.access.transfer("cell-1", "maintenance"), reason="<b>sold</b>"
+        asked = await seller.approvals.ask(
+            *await seller.prepare.transfer("cell-1", "maintenance"), reason="<b>sold</b>"
         )
         other = await seller.approvals.ask(op.retire_twin("cell-1"), reason="x", approvers=BUYER)
         await buyer.approvals.decline(other.number)
@@ -176,8 +176,8 @@ def test_an_update_by_approval_is_watched_and_travelled_to(approving: Layout):
         await seller.access.grant(
             "valve-8", "member:maintenance", [Permission.READ], path="reported/site"
         )
-        asked = await seller.approvals.ask_for(
-            lambda: seller.twins.update("valve-8", set={"site/floor": 2}),
+        asked = await seller.approvals.ask(
+            op.update_twin("valve-8", set={"site/floor": 2}),
             reason="moved",
             approvers=BUYER,
         )
@@ -197,29 +197,32 @@ def test_an_update_by_approval_is_watched_and_travelled_to(approving: Layout):
     acting(approving, story)
 
 
-def test_no_blocking_call_is_executed_while_it_asks(approving: Layout):
-    other = approving.identity("maintenance/admin")
-    with connect_sync(profile=approving.profile, identity=approving.identity(None)) as ledger:
-        ledger.twins.create("meter-1")
-        change, samples = op.update_twin("meter-1", set={"n": 1}), {"flow": [(10**15, 1.0)] * 2}
-        signed = ledger.sign(change)
-        for call in (
-            lambda: ledger.send(signed),
-            lambda: [*ledger.submit_many([signed])],
-            lambda: ledger.submit(change, authors=[other]),
-            lambda: ledger.twins.create("meter-2", set={"price": 1}, readers=[]),
-            lambda: ledger.twins.record(
-                "meter-1", {"flow": [(10**15, 1.0), (10**15 + 1, 2.0)]}, one_by_one=True
-            ),
-        ):
-            with pytest.raises(LedgerError, match="NOT_APPROVABLE"):
-                ledger.approvals.ask_for(call, reason="why", approvers=BUYER)
-        asked = ledger.approvals.ask_for(
-            lambda: ledger.twins.record("meter-1", samples), reason="why", approvers=BUYER
-        )
-        assert ledger.approvals.get(asked.number).operations[0].HasField("record")
-        assert ledger.twins.get("meter-1").version == 1
-        assert ledger.submit(change).events[0].version == 2
+def test_preparing_sends_nothing_and_its_operations_can_be_approved(approving: Layout):
+    async def story(people: People) -> None:
+        seller, buyer, _, _ = people
+        first, second = Timestamp(10**15), Timestamp(10**15 + 1)
+        await seller.twins.create("meter-1")
+        await seller.twins.record("meter-1", {"flow": [(first, 1.0), (second, 2.0)]})
+        await seller.twins.raise_event("meter-1", "leak")
+        version = (await seller.twins.get("meter-1")).version
+        prepare, flow = seller.prepare, ("meter-1", "flow")
+        prepared = [
+            await prepare.correct(*flow, first, 3.0, reason="slip"),
+            await prepare.withdraw(*flow, first, until=Timestamp(10**15 + 2), reason="loose"),
+            await prepare.correct_many(*flow, [SampleChange(second.us, 2.0, 4.0)], reason="slip"),
+            await prepare.close_alarm("meter-1", "leak"),
+        ]
+        kinds = [operations[-1].WhichOneof("kind") for operations in prepared]
+        assert kinds == ["correct_samples", "correct_samples", "correct_samples", "close_alarm"]
+        assert (await seller.twins.get("meter-1")).version == version
+
+        asked = await seller.approvals.ask(*prepared[0], reason="why", approvers=BUYER)
+        approval = await buyer.approvals.get(asked.number)
+        assert (await buyer.approvals.approve(asked.number, approval.hash)).executed
+        await seller.linearize()
+        assert (await seller.twins.samples(*flow)).values == [3.0, 2.0]
+
+    acting(approving, story)
 
 
 def test_a_value_inside_an_approval_is_screened_even_after_an_erasure():

@@ -132,10 +132,9 @@ def test_a_bare_operation_gives_results_to_a_further_member_only_if_it_is_declar
 def test_an_approval_shares_no_label_that_arrived_while_it_waited(site, clinic):
     clinic.load(observation())
     ledger, twin_id = clinic.ledger, clinic.twins()["p1"].id
-    approval = ledger.approvals.ask_for(
-        lambda: ledger.content.share(twin_id, "file/results", INSURER),
-        reason="a claim",
-        approvers=INSURER,
+    share = ledger.prepare.share(twin_id, "file/results", INSURER)
+    approval = ledger.approvals.ask(
+        *share.transactions[0], public=share.public, reason="a claim", approvers=INSURER
     )
     clinic.load(observation("o2", 62, meta=labelled("R"), effectiveDateTime=NINE))
     approvals = site.client("insurer").approvals

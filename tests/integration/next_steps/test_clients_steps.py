@@ -81,7 +81,7 @@ def test_a_transaction_whose_proof_cannot_be_printed_is_said_to_have_taken_effec
     def full(*_: object) -> None:
         raise OSError(errno.ENOSPC, "No space left on device")
 
-    monkeypatch.setattr("twinledger.cli.transactions.submitting.print_proof", full)
+    monkeypatch.setattr("twinledger.cli.transactions.submitting.show", full)
     submit = ("tx", "submit", "-", "--receipt", "p", "--devnet", devnet)
     output = user.fail("DISK_FULL", *submit, text=CREATE % "unprinted")
     assert "The transaction took effect, and its proof is in p." in output

@@ -145,9 +145,7 @@ def test_a_year_later_old_and_new_clients_work_and_nothing_is_logged(caplog):
     with TestLedger(["maker", "carrier"]) as ledger:
         maker, carrier, before = ledger.client("maker"), ledger.client("carrier"), ledger.now
         maker.twins.create("pack")
-        asked = maker.approvals.ask_for(
-            lambda: maker.access.transfer("pack", "carrier"), reason="sold"
-        )
+        asked = maker.approvals.ask(*maker.prepare.transfer("pack", "carrier"), reason="sold")
         assert carrier.approvals.get(asked.number).status is ApprovalStatus.OPEN
         ledger.advance(days=365)
         assert (ledger.now - before).days == 365

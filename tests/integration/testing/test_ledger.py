@@ -90,9 +90,7 @@ def test_members_share_a_private_value_approve_a_sale_and_vote_the_first_one_out
             insurer.content.get("pack", "price")
 
         maker.twins.create("crate")
-        asked = maker.approvals.ask_for(
-            lambda: maker.access.transfer("crate", "carrier"), reason="sold"
-        )
+        asked = maker.approvals.ask(*maker.prepare.transfer("crate", "carrier"), reason="sold")
         approval = carrier.approvals.get(asked.number)
         assert carrier.approvals.approve(approval.number, approval.hash).executed
 

@@ -29,8 +29,8 @@ from twinledger.client import (
     connect,
     operations,
 )
-from twinledger.client.sending.consent import consenting
 from twinledger.core.ledger import escapes
+from twinledger.system.consent import consenting
 
 CYCLE: list[Any] = []
 CYCLE.append(CYCLE)

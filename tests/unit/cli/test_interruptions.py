@@ -135,7 +135,7 @@ def test_ctrl_c_that_is_held_does_not_cut_off_the_report(
     assert f"No line after line {len(printed)} was sent." in done.stderr
 
 
-@pytest.mark.parametrize("cut_at", ["Progress.stop", "print_json_line"])
+@pytest.mark.parametrize("cut_at", ["Progress.stop", "show"])
 def test_a_list_that_ctrl_c_cuts_off_is_called_incomplete_and_still_counted(
     talk: Run, node: FakeNode, lines: Path, monkeypatch: pytest.MonkeyPatch, cut_at: str
 ) -> None:

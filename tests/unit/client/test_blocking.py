@@ -29,6 +29,7 @@ from twinledger.client import (
     LedgerError,
     Operation,
     OutcomeUnknown,
+    Screening,
     SyncBatcher,
     SyncLedger,
     connect,
@@ -39,6 +40,7 @@ from twinledger.client.blocking.generated import (
     SyncAccessControl,
     SyncIdentities,
     SyncOperatedNode,
+    SyncScreening,
     SyncTwins,
 )
 from twinledger.client.blocking.loop_thread import LoopThread
@@ -53,6 +55,7 @@ PAIRS = [
     (Identities, SyncIdentities),
     (AccessControl, SyncAccessControl),
     (OperatedNode, SyncOperatedNode),
+    (Screening, SyncScreening),
 ]
 
 # What only makes sense on one side, and where the parameters differ on purpose: a synchronous
@@ -104,6 +107,7 @@ def test_submitting_many_takes_the_same_parameters() -> None:
 @pytest.mark.slow
 def test_a_new_asynchronous_method_gets_its_blocking_form(tmp_path: Path) -> None:
     client = shutil.copytree(ROOT / "twinledger/client", tmp_path / "twinledger/client")
+    shutil.copytree(ROOT / "twinledger/bulk", tmp_path / "twinledger/bulk")
     assert generate(tmp_path) == (ROOT / OUTPUT).read_text()
     method = 'async def size(self, twin_id: str, *, exact: bool) -> int:\n        """Counts."""'
     source = (client / "twins.py").read_text()

@@ -42,7 +42,7 @@ from twinledger.client.operations import Operation, correct_samples
 from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.client.records.receipts import TransactionReceipt, Wait, without_notices
+from twinledger.client.records.receipts import TransactionReceipt, Wait
 from twinledger.client.records.rules import RuleFirings
 from twinledger.client.sending import write_terms
 from twinledger.client.sending.packing import Cost, Room
@@ -149,7 +149,9 @@ class Delivery(Courier):
     def _note_receipt(self, receipt: TransactionReceipt) -> None:
         self._transactions += 1
         self._height = max(self._height, receipt.height)
-        fired = (each for each in without_notices(receipt) if not (each.failed or each.related_id))
+        fired = (
+            each for each in receipt.firings_without_notices if not (each.failed or each.related_id)
+        )
         self._firings.update(each.rule for each in fired)
         self._left_out.update(each.rule for each in receipt.firings if each.has_left_out)
 

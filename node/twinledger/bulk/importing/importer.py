@@ -45,10 +45,10 @@ from twinledger.client.plans.rehearsing.history_guard import HistoryGuard
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
-from twinledger.client.sending.consent import consenting
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.untrusted import printable
+from twinledger.system.consent import consenting
 from twinledger.system.warning import redirected, warn
 from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 

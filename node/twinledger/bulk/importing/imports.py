@@ -16,7 +16,6 @@ from twinledger.client.plans.rehearsing.history_guard import HistoryGuard
 from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series.privacy import Keep, Privacy
 from twinledger.client.reading.verified_reads import Reads
-from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.core.consortium.operations.kind import read_reason
 from twinledger.core.inputs.findings import findings
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -154,7 +153,6 @@ class Imports:
                 CONFIRMATION_OUTDATED if comparing again gives another plan;
                 IMPORT_INCOMPLETE, with the cause and what was recorded.
         """
-        refuse_if_asking("an import is many transactions")
         return await self._importer(progress, timeout_seconds, None).run(plan, exactly=exactly)
 
     async def load(

@@ -20,7 +20,6 @@ from twinledger.bulk.importing.plan import Choices
 from twinledger.bulk.importing.standard import Client
 from twinledger.bulk.records import PrivateEntry
 from twinledger.client.content.opening import Opener
-from twinledger.client.content.private_paths import overlap
 from twinledger.client.content.staging import Source, Stager, Terms
 from twinledger.client.reading.best_effort import some
 from twinledger.client.reading.twin_lists import for_each
@@ -31,7 +30,7 @@ from twinledger.core.ledger.content.header import CHUNK_BYTES, Header
 from twinledger.core.ledger.content.reference import is_file
 from twinledger.core.ledger.errors import LedgerError
 from twinledger.core.ledger.escapes import twin_name
-from twinledger.core.ledger.names import member_of
+from twinledger.core.ledger.names import member_of, overlap
 from twinledger.core.twins.content.records import Content
 from twinledger.core.twins.content.rights import holders_of
 

@@ -19,8 +19,8 @@ from twinledger.bulk.tables.asking.shared_parts import SharedParts
 from twinledger.bulk.tables.mapping import Options, SourceWithOptions, TableMapping
 from twinledger.bulk.tables.sensor_renames import SensorRenames
 from twinledger.bulk.tables.source_checks import CheckedSource
-from twinledger.client.sending.consent import consenting
 from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.consent import consenting
 
 
 def read_sources(

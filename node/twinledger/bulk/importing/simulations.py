@@ -14,11 +14,11 @@ from twinledger.bulk.records import Fate, Item, Position
 from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
-from twinledger.client.correcting.recounting import RECOUNT_NEEDED
 from twinledger.client.delivery.loads import Batch
 from twinledger.client.plans.doubts import doubts
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.best_effort import best_effort
+from twinledger.client.records.approvals import RECOUNT_NEEDED
 from twinledger.client.sending.guards import check_operations
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.errors import Code, LedgerError

@@ -10,8 +10,8 @@ import click
 
 from twinledger.cli.shell.advice import next_command
 from twinledger.client import Code, LedgerError, Section
-from twinledger.client.internal.reading import is_within
 from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.names import overlap
 
 _SECTIONS: Final = {
     "values": Section.REPORTED,
@@ -29,7 +29,7 @@ def private_arguments(
 
     def overlaps(text: str) -> bool:
         path = f"{_SECTIONS[name].value}/{text.partition('=')[0]}"
-        return any(is_within(path, each) or is_within(each, path) for each in private)
+        return any(overlap(path, other) for other in private)
 
     return tuple(filter(overlaps, typed.get(name, ())))
 

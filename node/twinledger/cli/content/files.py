@@ -13,19 +13,17 @@ from twinledger.cli.content.rendering import (
     unread_text,
 )
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
-from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
+from twinledger.cli.shell.dry_runs import dry_run_option, submit_or_simulate, write_answer
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import expected_version_option
 from twinledger.cli.shell.output import (
-    print_answer,
-    print_json,
-    print_table,
-    print_warnings,
+    table_text,
     time_text,
-    wants_json,
+    warning_lines,
 )
 from twinledger.cli.shell.sizes import size_text
 from twinledger.client import Code, Content, Ledger, LedgerError, OpenedContent
@@ -61,7 +59,7 @@ def attach(
     expected_version: int | None,
     dry_run: bool,
     connection: Connection,
-) -> None:
+) -> Answer:
     """Attaches a file to a twin, or a new version of it. Only its readers' nodes get it.
 
     Without --for, a new file is for your own member alone. If this is interrupted, run it again: it
@@ -70,7 +68,7 @@ def attach(
     public_name = _public_name(source, name)
     refuse_to_ask("it would hold a private value or a file")
 
-    async def work(ledger: Ledger) -> None:
+    async def work(ledger: Ledger) -> Answer:
         with progress_bar() as progress:
             put = await ledger.content.stage_file(
                 twin_id,
@@ -85,9 +83,9 @@ def attach(
                 dry_run=dry_run,
             )
         result = await submit_or_simulate(ledger, [put], dry_run=dry_run)
-        print_result(result, [], notes=reader_lines([put]))
+        return write_answer(result, notes=reader_lines([put]))
 
-    connection.run(work)
+    return connection.run(work)
 
 
 def _resume_folder() -> Path | None:
@@ -110,34 +108,33 @@ def _public_name(source: Path, name: str | None) -> str:
 @exampled_command(example="twinledger twin files pump-7 --devnet D")
 @twin_argument
 @connection_options
-def files(twin_id: str, connection: Connection) -> None:
+def files(twin_id: str, connection: Connection) -> Answer:
     """Lists a twin's files. Only readers see their sizes and types."""
 
     async def work(ledger: Ledger) -> list[tuple[Content, OpenedContent]]:
-        opened = await ledger.content.files(twin_id)
-        contents = {each.path: each for each in await ledger.content.find(twin_id)}
-        return [(contents[each.path], each) for each in opened if each.path in contents]
+        listed = await ledger.content.files(twin_id)
+        contents = {content.path: content for content in await ledger.content.find(twin_id)}
+        return [(contents[opened.path], opened) for opened in listed if opened.path in contents]
 
     pairs = connection.run(work)
-    if wants_json():
-        entries = [record_to_json(content, opened=opened) for content, opened in pairs]
-        print_json({"twin": twin_id, "files": entries})
-        return
-    print_table(
-        ("FILE", "SIZE", "TYPE", "BY", "BLOCK TIME", "PRIVATE FOR"),
-        [
-            (
-                content.path.removeprefix(f"{FILE}/"),
-                unread_text(opened) or size_text(opened.size),
-                opened.media_type or None,
-                ",".join(content.origin.authors),
-                time_text(content.origin.block_time_us),
-                ", ".join(content.readers),
-            )
-            for content, opened in pairs
-        ],
+    entries = [record_to_json(content, opened=opened) for content, opened in pairs]
+    columns = ("FILE", "SIZE", "TYPE", "BY", "BLOCK TIME", "PRIVATE FOR")
+    return Answer(
+        {"twin": twin_id, "files": entries},
+        table_text(columns, [_row(content, opened) for content, opened in pairs]),
+        remarks=warning_lines(problem_warnings(opened for _, opened in pairs)),
     )
-    print_warnings(problem_warnings(opened for _, opened in pairs))
+
+
+def _row(content: Content, opened: OpenedContent) -> tuple[object, ...]:
+    return (
+        content.path.removeprefix(f"{FILE}/"),
+        unread_text(opened) or size_text(opened.size),
+        opened.media_type or None,
+        ",".join(content.origin.authors),
+        time_text(content.origin.block_time_us),
+        ", ".join(content.readers),
+    )
 
 
 @exampled_command(
@@ -165,7 +162,7 @@ twinledger twin fetch pump-7 manual.pdf --version 4 --out old.pdf --devnet D
 @connection_options
 def fetch(
     twin_id: str, name: str, out: str, number: int | None, force: bool, connection: Connection
-) -> None:
+) -> Answer:
     """Fetches a twin's file, and checks it against the ledger.
 
     The file appears only when it is complete. If this is interrupted, run it again: it continues.
@@ -191,7 +188,7 @@ def fetch(
             raise LedgerError(error.code, detail) from error
 
     opened = connection.run(work)
-    print_answer(
+    return Answer(
         opened.to_json() | {"file": str(destination)},
         f"Wrote {destination} ({size_text(opened.size)}), checked against the ledger.",
     )

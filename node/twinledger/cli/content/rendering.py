@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from twinledger.cli.shell.output import wants_json
+from twinledger.cli.shell.answers import is_for_people
 from twinledger.cli.shell.rendering import value_text
 from twinledger.client import Code, OpenedContent, Operation, Phase, Progress
 
@@ -67,7 +67,7 @@ def reader_lines(puts: Iterable[Operation]) -> list[str]:
 @contextmanager
 def progress_bar() -> Iterator[Callable[[Progress], None] | None]:
     """Displays a transfer's progress if standard error is a terminal; yields its callback."""
-    if wants_json() or not sys.stderr.isatty():
+    if not (is_for_people() and sys.stderr.isatty()):
         yield None
         return
     from rich import console, progress  # slow to import

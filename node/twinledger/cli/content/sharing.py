@@ -8,31 +8,27 @@ import click
 from twinledger.cli.content.arguments import checked_readers
 from twinledger.cli.content.rendering import content_name
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.arguments import escaping
 from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.consent import rules_consent_option
-from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
+from twinledger.cli.shell.dry_runs import dry_run_option, submit_or_simulate, write_answer
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import confirm, leave_to_explain, print_sentence
 from twinledger.client import (
     Ledger,
-    Operation,
+    PreparedChange,
     Simulation,
     TransactionReceipt,
-)
-from twinledger.client.internal.writing import (
-    audience,
-    declaring_checked,
-    selected,
-    sharing,
-    unsharing,
 )
 from twinledger.core.inputs.findings import findings
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.escapes import escape_path
+from twinledger.core.twins.private.retention import audience
 from twinledger.core.twins.state_keys import series_leaf_key
+from twinledger.system.consent import consenting
 
 _NOT_TAKEN_BACK: Final = (
     "what was read cannot be taken back. A member that is no reader any more gets no new version "
@@ -83,7 +79,7 @@ def share(
     share_narratives: bool,
     dry_run: bool,
     connection: Connection,
-) -> None:
+) -> Answer:
     """Adds readers to the private properties, files and series at or below NAME.
 
     A READER is member:NAME, member:NAME:ROLE or identity:MEMBER/NAME. Its member's node gets the
@@ -93,26 +89,25 @@ def share(
     if not (readers or keep or make_private):
         raise click.UsageError("name a READER")
 
-    async def work(ledger: Ledger) -> None:
-        changes = await sharing(
-            ledger.content,
+    async def work(ledger: Ledger) -> Answer:
+        change = await ledger.prepare.share(
             twin_id,
             name,
             _checked(readers),
-            None,
             keep=keep,
             make_private=make_private,
             share_labels=share_labels,
             share_narratives=share_narratives,
         )
-        with declaring_checked(twin_id):
-            result = await _apply(ledger, changes, dry_run=dry_run)
-        paths = [each.path for each in await ledger.content.find(twin_id, name) if not each.erased]
-        shared = f"Shared {', '.join(map(content_name, paths))}."
-        notes = _binding_notes(changes) or [shared, f"To see it arrive: {_await_step(name)}"]
-        print_result(result, [], notes=notes)
+        result = await _apply(ledger, change, dry_run=dry_run)
+        if notes := _binding_notes(change):
+            return write_answer(result, notes=notes)
+        contents = await ledger.content.find(twin_id, name)
+        names = [content_name(content.path) for content in contents if not content.erased]
+        notes = [f"Shared {', '.join(names)}.", f"To see it arrive: {_await_step(name)}"]
+        return write_answer(result, notes=notes)
 
-    connection.run(work)
+    return connection.run(work)
 
 
 @exampled_command(example="twinledger twin unshare pump-7 price member:regulator --devnet D")
@@ -127,7 +122,7 @@ def unshare(
     readers: tuple[str, ...],
     dry_run: bool,
     connection: Connection,
-) -> None:
+) -> Answer:
     """Removes readers from the private properties, files and series at or below NAME.
 
     A member that is no reader any more is asked to destroy its copies. What was read cannot be
@@ -135,13 +130,15 @@ def unshare(
     """
 
     async def work(ledger: Ledger) -> TransactionReceipt | Simulation:
-        changes = await unsharing(ledger.content, twin_id, name, _checked(readers), None)
-        return await _apply(ledger, changes, dry_run=dry_run)
+        change = await ledger.prepare.unshare(twin_id, name, _checked(readers))
+        return await _apply(ledger, change, dry_run=dry_run)
 
     result = connection.run(work)
     notes = [f"To see who has confirmed: {_await_step(name)}"]
     leave_to_explain(lambda finding: finding == _NOT_TAKEN_BACK)
-    print_result(result, findings("STILL_STORED", [_NOT_TAKEN_BACK], twin=twin_id), notes=notes)
+    return write_answer(
+        result, findings("STILL_STORED", [_NOT_TAKEN_BACK], twin=twin_id), notes=notes
+    )
 
 
 @exampled_command(
@@ -163,7 +160,7 @@ def erase(
     yes: bool,
     dry_run: bool,
     connection: Connection,
-) -> None:
+) -> Answer:
     """Erases the private properties, files and series at or below NAME, for good.
 
     Every node that holds them destroys them, and signs that it did. Public values cannot be erased.
@@ -172,58 +169,67 @@ def erase(
     if bool(name) == everything:
         raise click.UsageError("say what to erase: either a NAME or --all")
 
-    selection = connection.run(lambda it: selected(it.content, twin_id, name, None, to_erase=True))
-    parts = {each.path: f"held by {', '.join(each.present_holders)}" for each in selection.contents}
-    for series, periods in selection.series.periods.items():
-        readers = sorted({one for each in periods for one in each.present_readers})
-        parts[series_leaf_key(series)] = f"the private samples for {', '.join(readers)}"
-    if parts and not (yes or dry_run):
-        _confirm(twin_id, parts)
+    async def prepare(ledger: Ledger) -> PreparedChange:
+        return await ledger.prepare.erase(twin_id, name, everything=everything)
 
-    async def work(ledger: Ledger) -> tuple[str, TransactionReceipt | Simulation]:
-        changes = (await selected(ledger.content, twin_id, name, None)).erasing()
-        return _names(changes), await _apply(ledger, changes, dry_run=dry_run)
+    if not (yes or dry_run):
+        _confirm(twin_id, connection.run(prepare))
 
-    names, result = connection.run(work)
-    notes = [f"Erased {names}.", f"To see who has confirmed: {_await_step(name)}"]
-    print_result(result, [], notes=notes)
+    async def work(ledger: Ledger) -> Answer:
+        change = await prepare(ledger)  # the twin may have changed while the user was asked
+        result = await _apply(ledger, change, dry_run=dry_run)
+        notes = [f"Erased {_names(change)}.", f"To see who has confirmed: {_await_step(name)}"]
+        return write_answer(result, notes=notes)
+
+    return connection.run(work)
 
 
 def _checked(readers: tuple[str, ...]) -> tuple[str, ...]:
-    checked_readers(tuple(each for each in readers if each != "all"))
+    checked_readers(tuple(reader for reader in readers if reader != "all"))
     return readers
 
 
 async def _apply(
-    ledger: Ledger, transactions: list[list[Operation]], *, dry_run: bool
+    ledger: Ledger, change: PreparedChange, *, dry_run: bool
 ) -> TransactionReceipt | Simulation:
-    if len(transactions) > 1:
+    """Submits or simulates each transaction, and returns the result of the last."""
+    if len(change.transactions) > 1:
         refuse_to_ask("so many changes need several transactions")
-    return [await submit_or_simulate(ledger, each, dry_run=dry_run) for each in transactions][-1]
+    with consenting(change.public):
+        results = [
+            await submit_or_simulate(ledger, transaction, dry_run=dry_run)
+            for transaction in change.transactions
+        ]
+    return results[-1]
 
 
-def _names(transactions: list[list[Operation]]) -> str:
+def _names(change: PreparedChange) -> str:
     names = []
-    for each in chain(*transactions):
-        series = map(series_leaf_key, each.erase_series.series)
-        names += [*series] or [content_name(each.erase_content.path)]
+    for operation in chain(*change.transactions):
+        series = map(series_leaf_key, operation.erase_series.series)
+        names += [*series] or [content_name(operation.erase_content.path)]
     return ", ".join(names)
 
 
-def _binding_notes(transactions: list[list[Operation]]) -> list[str]:
-    binds = [each.bind_series for each in chain(*transactions) if each.HasField("bind_series")]
+def _binding_notes(change: PreparedChange) -> list[str]:
+    operations = chain(*change.transactions)
+    binds = [operation.bind_series for operation in operations if operation.HasField("bind_series")]
     return [
-        f"New samples of {', '.join(each.series)} are for {audience(each.readers, each.keep_days)}."
+        f"New samples of {', '.join(bind.series)} are for {audience(bind.readers, bind.keep_days)}."
         " Samples that are dated earlier keep their readers and their retention."
-        for each in binds
+        for bind in binds
     ]
 
 
-def _confirm(twin_id: str, parts: dict[str, str]) -> None:
+def _confirm(twin_id: str, change: PreparedChange) -> None:
     """Lists what will be erased and asks; raises unless the answer is yes."""
     print_sentence(f"This destroys every version of these parts of {twin_id}, for good:", err=True)
-    for path, holders in parts.items():
-        print_sentence(f"  {content_name(path)}, {holders}", err=True)
+    for content in change.erased_contents:
+        holders = ", ".join(content.present_holders)
+        print_sentence(f"  {content_name(content.path)}, held by {holders}", err=True)
+    for series, readers in change.erased_series.items():
+        samples = f"the private samples for {', '.join(readers)}"
+        print_sentence(f"  {series_leaf_key(series)}, {samples}", err=True)
     confirm("Erase them?", "erased")
 
 

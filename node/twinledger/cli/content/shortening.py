@@ -5,11 +5,12 @@ from pathlib import Path
 import click
 
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.arguments import escaping
 from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, writing_options
-from twinledger.cli.shell.dry_runs import dry_run_option, print_result
+from twinledger.cli.shell.dry_runs import dry_run_option, write_answer
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE, rare_option
 from twinledger.cli.shell.output import confirm, print_sentence
@@ -49,7 +50,7 @@ def shorten(
     ignore_rules: bool,
     dry_run: bool,
     connection: Connection,
-) -> None:
+) -> Answer:
     """Shortens the retention of a private series, also for the samples that it has.
 
     It erases the series, and records again the samples that the new retention keeps. You are then
@@ -74,9 +75,8 @@ def shorten(
 
     if dry_run:
         shortening = run(dry_run=True)
-        print_result(shortening.result, [])
         print_sentence(f"Without --dry-run this {outcome(shortening)}", err=True)
-        return
+        return write_answer(shortening.result)
     if not yes:
         print_sentence(f"This {outcome(run(dry_run=True))}", err=True)
         confirm("Shorten it?", "changed")
@@ -91,4 +91,4 @@ def shorten(
                 f" missing ones, and then delete that file: `{command}`",
                 err=True,
             )
-    print_result(shortening.result, [], notes=[f"That {outcome(shortening)}"])
+    return write_answer(shortening.result, notes=[f"That {outcome(shortening)}"])

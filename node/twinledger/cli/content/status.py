@@ -4,25 +4,24 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import nullcontext
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import click
 
 from twinledger.cli.content.rendering import content_name
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.arguments import seconds_of
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import (
-    print_json,
-    print_sentence,
-    print_table,
+    sentence,
     spinner,
+    table_text,
     time_text,
-    wants_json,
 )
-from twinledger.cli.shell.proving import print_proof, save_proof
+from twinledger.cli.shell.proving import proof_lines, save_proof
 from twinledger.client import (
     CollectionStatement,
     ContentStatus,
@@ -88,7 +87,7 @@ twinledger content status patient-3 --wait --proof erased.proof --devnet D
 @connection_options
 def status(
     *, twin_id: str, name: str, wait: bool, seconds: int, out: Path | None, connection: Connection
-) -> None:
+) -> Answer:
     """Asks each holder whether it has the content at or below NAME, or has destroyed it.
 
     Each answer is signed by the holder's node, and the signatures are checked. For a private
@@ -104,42 +103,48 @@ def status(
         return statuses, await ledger.content.prove_erasure(twin_id, name) if proves else None
 
     statuses, proof = connection.run_up_to_date(work)
-    settled = all(each.settled for each in statuses)
     if out and proof:
         save_proof(proof, out)
-    if wants_json():
-        contents = [each for each in statuses if isinstance(each, ContentStatus)]
-        more = {"series": statuses[len(contents) :], "file": proof and str(out)}
-        answer = {"twin": twin_id, "settled": settled, "contents": contents}
-        print_json(answer | {key: value for key, value in more.items() if value})
-    elif not statuses:
-        print_sentence(f"{twin_id} has no private properties or files that this identity may see.")
-    else:
-        _print_statuses(statuses)
+    settled = all(answer.settled for answer in statuses)
+    contents = [answer for answer in statuses if isinstance(answer, ContentStatus)]
+    record: dict[str, Any] = {"twin": twin_id, "settled": settled, "contents": contents}
+    if series := statuses[len(contents) :]:
+        record["series"] = series
+    if proof:
+        record["file"] = str(out)
+
+    def lines() -> Iterator[str]:
+        if not statuses:
+            yield sentence(
+                f"{twin_id} has no private properties or files that this identity may see."
+            )
+            return
+        yield from _status_lines(statuses)
         if out and proof:
-            click.echo()
-            print_proof(proof, out, connection)
+            yield ""
+            yield from proof_lines(proof, out, connection)
         elif out:
-            click.echo(f"So {out} was not written.")
+            yield f"So {out} was not written."
+
     # Waiting ends for a member that has left, but its silence is no confirmation.
-    if (wait and not settled) or ((wait or out) and _owing(statuses)):
-        raise click.exceptions.Exit(1)
+    has_failed = (wait and not settled) or ((wait or out) and _owing(statuses))
+    return Answer(record, lines(), exit_code=1 if has_failed else 0)
 
 
-def _print_statuses(statuses: Statuses) -> None:
-    """Prints a line for each name and holder. Of a series' collections, the least done counts."""
+def _status_lines(statuses: Statuses) -> Iterator[str]:
+    """Yields a line for each name and holder. Of a series' collections, the least done counts."""
     holders = defaultdict[tuple[str, str], list[HolderStatus | SeriesHolder]](list)
-    for each in statuses:
-        for holder in each.holders:
-            holders[each.path, holder.member].append(holder)
+    for status in statuses:
+        for holder in status.holders:
+            holders[status.path, holder.member].append(holder)
     rows = []
     for (path, member), answers in holders.items():
         holder = min(answers, key=_progress)
         signed_at = time_text(holder.statement.time_us if holder.statement else None)
         rows.append((content_name(path), member, signed_at, ", ".join(_state_texts(holder))))
-    print_table(("NAME", "HOLDER", "SIGNED AT", "STATE"), rows)
+    yield table_text(("NAME", "HOLDER", "SIGNED AT", "STATE"), rows)
     if owing := _owing(statuses):
-        click.echo(f"\nA deletion is not confirmed by: {', '.join(owing)}.")
+        yield f"\nA deletion is not confirmed by: {', '.join(owing)}."
 
 
 def _progress(holder: HolderStatus | SeriesHolder) -> tuple[bool, bool, bool]:
@@ -147,8 +152,8 @@ def _progress(holder: HolderStatus | SeriesHolder) -> tuple[bool, bool, bool]:
 
 
 def _owing(statuses: Statuses) -> list[str]:
-    holders = [holder for each in statuses for holder in each.holders]
-    return sorted({each.member for each in holders if each.owes_deletion})
+    holders = [holder for status in statuses for holder in status.holders]
+    return sorted({holder.member for holder in holders if holder.owes_deletion})
 
 
 def _state_texts(holder: HolderStatus | SeriesHolder) -> Iterator[str]:

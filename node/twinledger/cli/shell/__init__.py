@@ -1,12 +1,15 @@
 """The parts that all commands share. This package defines no command itself.
 
-Read in this order: ``lazy_group`` (finding and running a command), ``examples`` (help, `--json`),
-``failures`` (reporting errors), ``advice`` (printing next steps), ``options``, ``arguments`` and
-``sample_files`` (parsing), ``profiles``, ``connection`` and ``passphrases`` (nodes and keys),
-``sending`` (further signers), ``interrupts`` (Ctrl-C), ``output`` and ``rendering`` (printing,
-`--explain`, progress, confirming), ``streams`` (output that fails), ``dry_runs``, ``asking``
-(`--ask`), ``proving`` (writing proofs), ``consent`` (`--public`, `--allow-commands`),
-``completion`` (Tab).
+Read in this order:
+
+* ``lazy_group`` finds and runs a command, and ``examples`` gives it its help and `--json`.
+* ``answers`` prints what a command returns. ``output`` and ``rendering`` make the text, and
+  ``dry_runs`` and ``proving`` make the answers for writes and proofs.
+* ``failures`` reports errors, with the next steps of ``advice``.
+* ``options``, ``arguments``, ``table_options`` and ``consent`` parse the command line.
+* ``profiles``, ``connection`` and ``passphrases`` find nodes and keys. ``sending`` adds further
+  signers, and ``asking`` is `--ask`.
+* ``interrupts`` (Ctrl-C), ``streams`` (output that fails) and ``completion`` (Tab).
 
 ``lazy_group``, ``examples``, ``failures``, ``advice``, ``options``, ``output`` and ``streams`` must
 import quickly and without any extra: `--help` and `verify` load them.

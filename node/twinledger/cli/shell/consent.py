@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from twinledger.cli.shell.options import rare_option
-from twinledger.client.internal.writing import consenting
+from twinledger.system.consent import consenting
 
 public_option: Final = rare_option(
     "--public",

@@ -9,6 +9,7 @@ import click
 from twinledger.cli.shell.advice import completed, forget_option
 from twinledger.cli.shell.output import print_sentence, wants_json, warnings_json
 from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import to_json
 
 
 def report(error: LedgerError, **more: object) -> None:
@@ -16,7 +17,7 @@ def report(error: LedgerError, **more: object) -> None:
     if error.code is Code.NO_SUCH_NODE:
         forget_option("--node")
     if wants_json():
-        report_json(error, **more)
+        report_json(error, **_particulars(error), **more)
     elif error.code is Code.PLATFORM_UNSUPPORTED:
         click.echo(f"Error {error.code}: {error.message} {error.next_step}", err=True)
     else:
@@ -28,6 +29,13 @@ def report_to_programs(error: LedgerError) -> None:
     """With `--json`, writes the code and message of an error that people get as the answer."""
     if wants_json():
         click.echo(json.dumps({"code": error.code, "message": error.message}), err=True)
+
+
+def _particulars(error: LedgerError) -> dict[str, object]:
+    """Returns the entries of an error that lists several faults."""
+    if error.code is Code.TWIN_DOES_NOT_FIT and (misfits := getattr(error, "misfits", None)):
+        return {"misfits": to_json(misfits)}
+    return {}
 
 
 def report_json(error: LedgerError, **more: object) -> None:

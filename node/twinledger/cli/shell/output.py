@@ -96,8 +96,13 @@ def print_json_line(content: Any) -> None:
     _print_document(content, indent=None)
 
 
+def json_text(content: Any, indent: int | None = 2) -> str:
+    """Returns records, messages or plain data as the text of one JSON document."""
+    return json.dumps(to_json(content), indent=indent, allow_nan=False)
+
+
 def _print_document(content: Any, indent: int | None) -> None:
-    click.echo(json.dumps(to_json(content), indent=indent, allow_nan=False))
+    click.echo(json_text(content, indent))
     if (ctx := click.get_current_context(silent=True)) and _WARNINGS in ctx.meta:
         ctx.meta[_WARNINGS].unprinted.clear()
 

@@ -15,25 +15,23 @@ from twinledger.client import (
     PropertyValue,
     TransactionReceipt,
 )
-from twinledger.client.internal.reading import some
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger import json_form
 from twinledger.core.ledger.deferred import deferred
 from twinledger.core.ledger.escapes import path_name, relationship_name, twin_name, with_own_names
 from twinledger.core.ledger.receipt import UNKNOWN_DURATION, Firing
 from twinledger.core.ledger.untrusted import legible_quote, printable, shortened
-from twinledger.core.proofs.wording.phrases import plural, without_escapes
+from twinledger.core.proofs.wording.phrases import plural, some, without_escapes
 from twinledger.v1 import access_pb2
 
 if TYPE_CHECKING:
     from twinledger.core.proofs.wording import catalogue
-    from twinledger.core.twins import fleets
 else:
     catalogue = deferred("twinledger.core.proofs.wording.catalogue")
-    fleets = deferred("twinledger.core.twins.fleets")
 
 _SUMMARY_LENGTH_MAX: Final = 300
 _PARTS_MAX: Final = 5
+_NAME_LENGTH_MAX: Final = 200
 _TERSE: Final = frozenset({"create", "update", "relate", "unrelate", "retire"})
 """The operations that fill a history. They are written like their commands, the rest in words."""
 LABEL_STAYS: Final = (
@@ -105,12 +103,17 @@ def _part_lines(parts: Sequence[Firing], others: Sequence[Firing]) -> list[str]:
     for (failed, code), twins in sorted(by_code.items()):
         kind = outcome_text("RULE_FAILED" if failed else "RULE_FIRED", code)
         count = plural(len(twins), "related twin")
-        lines.append(f"{kind} {parts[0].rule} on {parts[0].twin_id}, for {count}: {some(twins)}")
+        lines.append(f"{kind} {parts[0].rule} on {parts[0].twin_id}, for {count}: {_some(twins)}")
     if others:
         failures = sum(each.failed for each in others)
-        rules, times = some({each.rule for each in others}), plural(len(others), "time")
+        rules, times = _some({each.rule for each in others}), plural(len(others), "time")
         lines.append(f"  their rules ran {times}, and {failures:,} failed: {rules}")
     return [with_own_names(printable(each), legible_quote) for each in lines]
+
+
+def _some(names: Iterable[str]) -> str:
+    """Returns the first few of the names that a node gave, such that none can pose as advice."""
+    return some([printable(name, _NAME_LENGTH_MAX) for name in sorted(names)]).replace("`", "'")
 
 
 def value_text(value: PropertyValue, *, full: bool) -> str:
@@ -202,17 +205,6 @@ def read_warnings(operations: Iterable[Operation]) -> list[str]:
 def is_aside_of_sale(finding: Finding) -> bool:
     """Returns whether a sale's finding holds for every sale, or repeats one about its twin."""
     return finding == _STILL_STORED or finding.code == "RULE_NEEDS_GRANTS"
-
-
-def fleet_note(model: str) -> str:
-    """Returns the sentence that says which twins a fleet right for an id or a label covers."""
-    kinds = f"the free label {model}"
-    if model != fleets.fleet_name(model):
-        kinds = f"any version or subtype of {fleets.fleet_name(model)}"
-    return (
-        f"This covers every twin with {kinds} that your member owns, now or later, except where a"
-        " sign-off for administer guards the path. Every identity can see this right."
-    )
 
 
 def _restricts_reading(operation: Operation) -> bool:

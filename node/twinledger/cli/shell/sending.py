@@ -7,13 +7,13 @@ transactions that the SDK builds by itself, and no command can forget to pass th
 import asyncio
 from collections.abc import Awaitable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from typing import Any, Final
+from typing import Final
 from weakref import WeakKeyDictionary
 
 import click
 
 from twinledger.cli.shell.advice import next_command
-from twinledger.cli.shell.asking.options import asking_terms
+from twinledger.cli.shell.asking.options import asking_terms, not_approvable
 from twinledger.cli.shell.interrupts import Interrupts
 from twinledger.client import (
     Identity,
@@ -21,10 +21,7 @@ from twinledger.client import (
     Operation,
     OutcomeUnknown,
     SignedTransaction,
-    TransactionStatus,
 )
-from twinledger.client.internal.connection import session_of
-from twinledger.client.internal.writing import Draft, Sender, not_approvable, sender_of, with_sender
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.proofs.wording.phrases import plural
 from twinledger.system.rpc import cancel_and_wait
@@ -45,6 +42,7 @@ class Sending:
         interrupts: Runs the command's event loop.
         interrupted: Set at the first Ctrl-C, or by a command that must send no more.
         done: How many transactions that were sent singly took effect.
+        last: The last transaction that was sent singly.
         unknown: The ids of those that are in flight, or whose outcome no node reported.
     """
 
@@ -53,6 +51,7 @@ class Sending:
         self.interrupts = Interrupts()
         self.interrupted = asyncio.Event()
         self.done = 0
+        self.last: SignedTransaction | None = None
         self.unknown: set[bytes] = set()
         self._in_flight = 0
         self._idle = asyncio.Event()
@@ -64,7 +63,12 @@ class Sending:
 
     def attach(self, ledger: Ledger) -> Ledger:
         """Returns a client that sends through this."""
-        attached = with_sender(ledger, _CommandSender(ledger, self))
+        attached = ledger.with_options(
+            co_signers=self.co_signers,
+            refuse_misfits=True,
+            before_signing=_sign_only_requests if asking_terms() else None,
+            around_sending=self.submitting,
+        )
         _attached[attached] = self
         return attached
 
@@ -77,7 +81,7 @@ class Sending:
     def submitting(self, transaction: SignedTransaction) -> Iterator[None]:
         """Keeps account of a transaction while a block submits it."""
         with self.in_flight():
-            is_new = not transaction.deliveries.open
+            self.last, is_new = transaction, not transaction.deliveries.open
             if is_new:
                 self.unknown.add(transaction.id)
             try:
@@ -134,25 +138,13 @@ class Sending:
             click.echo(
                 f"Interrupted after {plural(self.done, 'transaction')} took effect.", err=True
             )
-        for each in self.unknown:
-            status = next_command(Step.ASK_OUTCOME, transaction_id=each.hex())
+        for transaction_id in self.unknown:
+            status = next_command(Step.ASK_OUTCOME, transaction_id=transaction_id.hex())
             text = "A transaction may yet take effect. Before you repeat anything, look it up"
             click.echo(f"{text}: {status}", err=True)
 
 
-class _CommandSender(Sender):
-    def __init__(self, ledger: Ledger, sending: Sending) -> None:
-        super().__init__(session_of(ledger), sending.co_signers, sender_of(ledger))
-        self._sending = sending
-        self._only_asks = asking_terms() is not None
-
-    def draft(self, operations: Sequence[Operation], *terms: Any, **named: Any) -> Draft:
-        if self._only_asks and not all(it.WhichOneof("kind") in _OF_ASKING for it in operations):
-            raise not_approvable("it signs or sends transactions of its own")
-        return super().draft(operations, *terms, **named)
-
-    async def submit(
-        self, transaction: SignedTransaction, *terms: Any, **named: Any
-    ) -> TransactionStatus:
-        with self._sending.submitting(transaction):
-            return await super().submit(transaction, *terms, **named)
+def _sign_only_requests(operations: Sequence[Operation]) -> None:
+    """Keeps a command with `--ask` from signing anything but its request for approval."""
+    if not all(operation.WhichOneof("kind") in _OF_ASKING for operation in operations):
+        raise not_approvable("it signs or sends transactions of its own")

@@ -8,7 +8,7 @@ from typing import Any, Final, cast
 
 import click
 
-from twinledger.bulk.option_kinds import REPEATABLE
+from twinledger.bulk.option_kinds import OF_ONE_SERIES, REPEATABLE
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.cli.shell.options import EVERYDAY, FILE, TABLES, rare_option
 
@@ -66,11 +66,6 @@ _HELP: Final = {
 }
 _EVERYDAY: Final = ("twin", "column", "zone", "id", "model")
 _TYPES: Final[dict[str, Any]] = {"header_row": click.IntRange(min=0), "tags": FILE}
-OF_ONE_SERIES: Final = (
-    *("column", "time", "time_format", "zone", "sheet", "encoding", "separator", "decimal"),
-    *("header_row", "unit", "strip_units", "gap", "quality", "good", "table", "ignore"),
-    *("convert", "totals"),
-)
 _SAVED: Final = "twinledger.cli.mapping"
 
 

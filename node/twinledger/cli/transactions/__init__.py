@@ -3,6 +3,6 @@
 They submit operations that are written as JSON, and show transactions and blocks. A new kind of
 operation needs no change here.
 
-Read in this order: ``tx`` (the commands), ``lines`` (their input), ``screening`` (its checks),
-``submitting`` and ``dry_run`` (the work of `tx submit`), ``report`` (its output), ``block``.
+Read in this order: ``tx`` (the commands), ``lines`` (their input), ``submitting`` and ``dry_run``
+(the work of `tx submit`), ``report`` (its output), ``block``.
 """

@@ -5,13 +5,13 @@ from typing import Any
 
 import click
 
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import full_option
-from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text, wants_json
+from twinledger.cli.shell.output import fields_text, table_text, time_text
 from twinledger.cli.shell.rendering import operations_text, outcome_text
 from twinledger.client import Block, Ledger, Operation
-from twinledger.client.internal.reading import body_of
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.json_form import record_to_json, to_json
 from twinledger.core.ledger.untrusted import printable
@@ -34,7 +34,7 @@ twinledger block get head --json --devnet D
 @click.argument("height", metavar="HEIGHT|head")
 @full_option
 @connection_options
-def get(height: str, full: bool, connection: Connection) -> None:
+def get(height: str, full: bool, connection: Connection) -> Answer:
     """Shows a block and its transactions.
 
     HEIGHT is the block's number; block 0 founded the ledger. `head` stands for the newest block.
@@ -47,11 +47,12 @@ def get(height: str, full: bool, connection: Connection) -> None:
 
     block = connection.run(work)
     transactions = [_transaction(block, index) for index in range(len(block.transactions))]
-    if wants_json():
-        extra = {"hash": block.header_hash, "kind": block.kind, "transactions": transactions}
-        print_json(record_to_json(block.header) | extra)
-        return
-    print_fields(
+    extra = {"hash": block.header_hash, "kind": block.kind, "transactions": transactions}
+    return Answer(record_to_json(block.header) | extra, _block_lines(block, transactions, full))
+
+
+def _block_lines(block: Block, transactions: list[dict[str, Any]], full: bool) -> Iterator[str]:
+    yield fields_text(
         [
             ("height", block.height),
             ("hash", block.header_hash.hex()),
@@ -63,18 +64,18 @@ def get(height: str, full: bool, connection: Connection) -> None:
         ]
     )
     if transactions:
-        click.echo()
-        rows = [
-            row for each in transactions for row in (_row(each, full), *_effect_rows(each, full))
-        ]
-        print_table(("INDEX", "TRANSACTION", "OUTCOME", "OPERATIONS"), rows)
+        rows = []
+        for transaction in transactions:
+            rows += [_row(transaction, full), *_effect_rows(transaction, full)]
+        yield ""
+        yield table_text(("INDEX", "TRANSACTION", "OUTCOME", "OPERATIONS"), rows)
 
 
 def _transaction(block: Block, index: int) -> dict[str, Any]:
     """Returns a transaction's content and outcome; only its raw bytes if it cannot be decoded."""
     raw, refusal = block.transactions[index], block.refusal(index)
     content: dict[str, Any] = {"transaction_id": None, "raw": raw}
-    if (decoded := body_of(raw)) and _has_json(decoded[1].operations):
+    if (decoded := block.body(index)) and _has_json(decoded[1].operations):
         transaction_id, body = decoded
         content = {
             "transaction_id": transaction_id.hex(),

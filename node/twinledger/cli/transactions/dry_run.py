@@ -7,16 +7,14 @@ from typing import Final
 
 import click
 
-from twinledger.cli.shell.dry_runs import print_simulation, simulated_events
+from twinledger.cli.shell.answers import narrate, show
+from twinledger.cli.shell.dry_runs import simulated_events, write_answer
 from twinledger.cli.shell.failures import error_json
-from twinledger.cli.shell.output import print_json_line, print_warnings, wants_json, warnings_json
+from twinledger.cli.shell.output import print_warnings, warning_lines
 from twinledger.cli.shell.rendering import read_warnings
-from twinledger.cli.transactions.lines import Line, groups_of
-from twinledger.cli.transactions.report import print_failure
-from twinledger.cli.transactions.screening import Screening
-from twinledger.client import Ledger, LedgerError, Operation, Rejected, Simulation
-from twinledger.client.internal.connection import rejected
-from twinledger.core.ledger.json_form import to_json
+from twinledger.cli.transactions.lines import Line, check_file, groups_of
+from twinledger.cli.transactions.report import failure_lines, line_answer
+from twinledger.client import Ledger, LedgerError, Operation, Rejected, Screening, Simulation
 from twinledger.system.rpc import RETRYABLE
 
 _CREATIONS_BYTES_MAX: Final = 32 * 2**20
@@ -34,15 +32,16 @@ async def simulate_lines(ledger: Ledger, file: io.BufferedIOBase, *, check_first
     Raises:
         LedgerError: A line is invalid or would disclose a private value; the only line would fail.
     """
-    screening = Screening(ledger, is_dry_run=True)
+    screening = ledger.screening(dry_run=True)
     if check_first:
-        await screening.check_file(file)
+        await check_file(screening, file)
     lines = _screened(file, screening)
     first, second = await anext(lines, None), await anext(lines, None)
     if first is None:
         raise click.UsageError("--dry-run needs a transaction, and there is none")
     if second is None:
-        print_simulation(await ledger.simulate(*first.operations), read_warnings(first.operations))
+        simulation = await ledger.simulate(*first.operations)
+        show(write_answer(simulation, read_warnings(first.operations)))
         return True
     trial = _Trial(ledger)
     await trial.add(first)
@@ -83,38 +82,38 @@ class _Trial:
         self.failed += error is not None
         warnings = read_warnings(line.operations)
         self._warned.update(warnings)
-        if wants_json():
-            outcome = {"simulation": to_json(simulation), "error": error and error_json(error)}
-            print_json_line({"line": line.number, **outcome, **warnings_json(warnings)})
-        elif simulation is not None:
-            click.echo(f"line {line.number}: {'; '.join(simulated_events(simulation))}")
-        elif error is not None:
-            print_failure(line, error)
+        record = {
+            "line": line.number,
+            "simulation": simulation,
+            "error": error and error_json(error),
+        }
+        text = []
+        if simulation is not None:
+            text.append(f"line {line.number}: {'; '.join(simulated_events(simulation))}")
+        show(line_answer(record, text, failure_lines(line, error), warnings), one_line=True)
 
     async def _simulate(self, transaction: Sequence[Operation]) -> Simulation:
-        named = {twin_id for each in transaction for twin_id in _twins_named(each)}
-        created = [self._creations[each] for each in sorted(named) if each in self._creations]
+        named = {twin_id for operation in transaction for twin_id in _twins_named(operation)}
+        created = [self._creations[twin_id] for twin_id in sorted(named & self._creations.keys())]
         try:
             simulation = await self._ledger.simulate(*created, *transaction)
         except Rejected as error:
-            position = max(0, (error.receipt.failed_operation or 0) - len(created))
-            raise rejected(replace(error.receipt, failed_operation=position)) from error
-        for each in transaction:
-            if each.HasField("create_twin") and self._creations_bytes < _CREATIONS_BYTES_MAX:
-                self._creations[each.create_twin.twin_id] = each
-                self._creations_bytes += each.ByteSize() + _OVERHEAD_BYTES
+            raise error.without_first(len(created)) from error
+        for operation in transaction:
+            if operation.HasField("create_twin") and self._creations_bytes < _CREATIONS_BYTES_MAX:
+                self._creations[operation.create_twin.twin_id] = operation
+                self._creations_bytes += operation.ByteSize() + _OVERHEAD_BYTES
         own_events = simulation.receipt.events[len(created) :]
         return replace(simulation, receipt=replace(simulation.receipt, events=own_events))
 
     def print_summary(self) -> None:
         """Prints the counts, and what a dry run cannot show."""
-        if not wants_json():
-            click.echo(f"{self.done} would be done, {self.failed} would fail. Nothing was changed.")
-            click.echo(
-                "These are one node's unproven answers. Of earlier lines, each line saw only the"
-                " twins that they create."
-            )
-            print_warnings(sorted(self._warned))
+        narrate(f"{self.done} would be done, {self.failed} would fail. Nothing was changed.")
+        narrate(
+            "These are one node's unproven answers. Of earlier lines, each line saw only the"
+            " twins that they create."
+        )
+        narrate(warning_lines(sorted(self._warned)), err=True)
         if self._creations_bytes >= _CREATIONS_BYTES_MAX:
             print_warnings([f"lines saw only the first {len(self._creations):,} new twins."])
 

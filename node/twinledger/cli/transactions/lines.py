@@ -3,12 +3,11 @@
 import io
 import json
 from collections.abc import AsyncIterator, Iterator
-from contextlib import contextmanager
 from typing import Final, NamedTuple
 
 import click
 
-from twinledger.client import Code, LedgerError, Operation, operations
+from twinledger.client import Code, LedgerError, Operation, Screening, operations
 from twinledger.core.ledger import json_form
 from twinledger.system.files import platform
 from twinledger.system.files.text import LineSplitter
@@ -64,22 +63,30 @@ def _in_line(error: LedgerError, number: int) -> LedgerError:
     return LedgerError(error.code, detail)
 
 
-@contextmanager
-def errors_in_line(number: int) -> Iterator[None]:
-    """Makes a LedgerError name a line."""
-    try:
-        yield
-    except LedgerError as error:
-        raise _in_line(error, number) from error
+async def check_file(screening: Screening, file: io.BufferedIOBase) -> None:
+    """Checks every line of a file, and goes back to where it began."""
+    start = file.tell()
+
+    def read_lines() -> Iterator[Line]:
+        file.seek(start)
+        return _lines(file)
+
+    await screening.check_file(read_lines)
+    file.seek(start)
+
+
+def _lines(file: io.BufferedIOBase) -> Iterator[Line]:
+    parser, piece = _Parser(), None
+    while piece != b"":
+        piece = file.read1(_PIECE_BYTES)
+        yield from parser.feed(piece)
 
 
 def only_transaction(file: io.BufferedIOBase, option: str) -> list[Operation]:
     """Returns the transaction of an input that must have exactly one."""
-    parser, first, count, piece = _Parser(), None, 0, None
-    while piece != b"":
-        piece = file.read1(_PIECE_BYTES)
-        for line in parser.feed(piece):
-            first, count = first or line, count + 1
+    lines = _lines(file)
+    first = next(lines, None)
+    count = sum(1 for _ in lines) + (first is not None)
     if first is None or count > 1:
         raise click.UsageError(f"{option} is for one transaction, not {count}")
     return first.operations

@@ -2,7 +2,7 @@
 
 import asyncio
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Self
 
@@ -11,13 +11,16 @@ from rich.console import Console
 from rich.progress import MofNCompleteColumn, Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
 
 from twinledger.cli.shell.advice import completed
+from twinledger.cli.shell.answers import (
+    Answer,
+    is_for_people,
+    narrate,
+    show,
+)
 from twinledger.cli.shell.failures import error_json
 from twinledger.cli.shell.output import (
-    print_json_line,
-    print_sentence,
-    print_warnings,
-    wants_json,
-    warnings_json,
+    sentence,
+    warning_lines,
 )
 from twinledger.cli.shell.rendering import read_warnings
 from twinledger.cli.transactions.lines import Line
@@ -41,7 +44,7 @@ class Report:
             TimeElapsedColumn(),
             console=Console(stderr=True, soft_wrap=True),
             transient=True,
-            disable=wants_json() or not sys.stderr.isatty(),
+            disable=not (is_for_people() and sys.stderr.isatty()),
         )
         self._task = self._progress.add_task("tx submit", total=None)
         self._in_flight: dict[int, tuple[Line, SignedTransaction]] = {}  # by position
@@ -94,10 +97,9 @@ class Report:
         for position, (_line, transaction) in list(self._in_flight.items()):
             error = OutcomeUnknown(transaction, "the command ended before its outcome came")
             self.add_outcome(TransactionResult(position, transaction, None, error))
-        if not wants_json():
-            with self._printing():
-                click.echo(self._counts())
-                print_warnings(sorted(self._warned))
+        with self._printing():
+            narrate(self._counts())
+            narrate(warning_lines(sorted(self._warned)), err=True)
 
     @contextmanager
     def _printing(self) -> Iterator[None]:
@@ -141,22 +143,24 @@ class Report:
     def _print_outcome(self, line: Line, outcome: TransactionResult) -> None:
         error, warnings = outcome.error, read_warnings(line.operations)
         self._warned.update(warnings)
-        if wants_json():
-            print_json_line(
-                {
-                    "line": line.number,
-                    "transaction_id": outcome.transaction.id,
-                    "stage": outcome.status.stage if outcome.status else None,
-                    "receipt": outcome.status.receipt if outcome.status else None,
-                    "error": error_json(error) if error else None,
-                    **warnings_json(warnings),
-                }
-            )
-        elif error is not None:
-            print_failure(line, error)
+        record = {
+            "line": line.number,
+            "transaction_id": outcome.transaction.id,
+            "stage": outcome.status.stage if outcome.status else None,
+            "receipt": outcome.status.receipt if outcome.status else None,
+            "error": error_json(error) if error else None,
+        }
+        show(line_answer(record, (), failure_lines(line, error), warnings), one_line=True)
 
 
-def print_failure(line: Line, error: LedgerError) -> None:
-    """Prints the error of one line, for people."""
-    text = f"line {line.number}: {error.summary}\n  Next: {completed(error.next_step)}"
-    print_sentence(text, err=True)
+def line_answer(
+    record: dict[str, object], text: Iterable[str], remarks: Iterable[str], warnings: Sequence[str]
+) -> Answer:
+    """Returns the answer for one line. People get its warnings later, once for all lines."""
+    return Answer(record, text, () if is_for_people() else warnings, remarks=remarks)
+
+
+def failure_lines(line: Line, error: LedgerError | None) -> Iterator[str]:
+    """Yields the error of one line for people, if it has one."""
+    if error is not None:
+        yield sentence(f"line {line.number}: {error.summary}\n  Next: {completed(error.next_step)}")

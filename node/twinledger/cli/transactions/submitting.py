@@ -1,44 +1,36 @@
-"""The work of `tx submit` and `tx sign`: submit lines of JSON."""
+"""The work of `tx submit`: sends many lines of JSON, or one line with a proof of its outcome."""
 
 import io
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator
 from pathlib import Path
 
 import click
 
 from twinledger.cli.shell.advice import next_command
-from twinledger.cli.shell.connection import Connection, Target
-from twinledger.cli.shell.output import print_json, print_warnings, wants_json, warnings_json
-from twinledger.cli.shell.proving import print_proof, save_proof
+from twinledger.cli.shell.answers import (
+    Answer,
+    show,
+)
+from twinledger.cli.shell.connection import Connection
+from twinledger.cli.shell.proving import proof_lines, save_proof
 from twinledger.cli.shell.rendering import read_warnings
 from twinledger.cli.shell.sending import Sending
-from twinledger.cli.transactions.lines import Line, groups_of, only_transaction
+from twinledger.cli.transactions.lines import Line, check_file, groups_of, only_transaction
 from twinledger.cli.transactions.report import Report
-from twinledger.cli.transactions.screening import Screening
 from twinledger.client import (
-    Code,
-    Identity,
+    Expired,
     Ledger,
     LedgerError,
-    Operation,
     Proof,
+    Screening,
     SignedTransaction,
     Stage,
     TransactionReceipt,
-    TransactionStatus,
     Wait,
     proofs,
 )
-from twinledger.client.internal.connection import LedgerTime, NoEffect
-from twinledger.client.internal.writing import (
-    Pipeline,
-    check_operations,
-    receipt_of,
-    results_of,
-    sign_transaction,
-    writer_of,
-)
 from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import present
 from twinledger.core.ledger.trees.signed_group import TRANSACTIONS_MAX
 
 
@@ -59,21 +51,16 @@ async def submit_lines(
         LedgerError: A line is invalid, or would disclose a private value. With `check_first`
             nothing was sent; otherwise the lines before it have their outcomes by then.
     """
-    screening, sending = Screening(ledger), Sending.of(ledger)
+    screening, sending = ledger.screening(), Sending.of(ledger)
     if check_first:
-        await screening.check_file(file)
+        await check_file(screening, file)
 
-    class Reported(Pipeline):
-        async def sign_again(
-            self, position: int, operations: Sequence[Operation]
-        ) -> SignedTransaction:
-            if sending.interrupted.is_set():
-                raise NoEffect(Code.EXPIRED, "it needed another form, which was not sent any more")
-            transaction = await super().sign_again(position, operations)
-            report.add_sent_again(position, transaction)
-            return transaction
+    def note_signed_again(position: int, transaction: SignedTransaction) -> None:
+        if sending.interrupted.is_set():
+            raise Expired("it needed another form, which was not sent any more")
+        report.add_sent_again(position, transaction)
 
-    pipeline = Reported(writer_of(ledger), window=window, wait=wait, timeout_seconds=None)
+    pipeline = ledger.pipeline(window=window, wait=wait, on_signed_again=note_signed_again)
 
     async def transactions() -> AsyncIterator[SignedTransaction]:
         groups = _screened(file, screening, report, window)
@@ -86,7 +73,7 @@ async def submit_lines(
                 yield transaction
 
     with sending.in_flight():
-        async for outcome in results_of(pipeline, transactions()):
+        async for outcome in pipeline.results(transactions()):
             report.add_outcome(outcome)
             if report.output_error:
                 sending.interrupted.set()  # send no more, but learn the outcomes of the rest
@@ -109,20 +96,6 @@ async def _screened(
         yield group
 
 
-def sign_line(
-    file: io.BufferedIOBase, target: Target, co_signers: Sequence[Identity]
-) -> SignedTransaction:
-    """Signs one transaction without asking any node, so its expiry goes by this machine's clock."""
-    content, time = only_transaction(file, "this command"), LedgerTime()
-    check_operations(content, time.now_us)
-    return sign_transaction(
-        target.trusted.chain_id,
-        [target.identity, *co_signers] if target.identity else co_signers,
-        content,
-        time.expiry_us(),
-    )
-
-
 def submit_with_receipt(file: io.BufferedIOBase, out: Path, connection: Connection) -> None:
     """Submits one transaction, waits until its block is certified, and writes the verified proof.
 
@@ -136,20 +109,12 @@ def submit_with_receipt(file: io.BufferedIOBase, out: Path, connection: Connecti
     took_effect = list[TransactionReceipt]()
 
     async def work(ledger: Ledger) -> tuple[TransactionReceipt, Proof]:
-        async def attempt(sent: Sequence[Operation]) -> tuple[SignedTransaction, TransactionStatus]:
-            signed = ledger.sign(*sent)
-            return signed, await writer.sender.submit(signed)
-
-        await Screening(ledger).check(content)
-        writer = writer_of(ledger)
-        transaction, status = await writer.send(
-            await writer.planner.plan(content, None), attempt, None
-        )
-        receipt = await writer.warn_after(receipt_of(status))
+        await ledger.screening().check(content)
+        receipt = await ledger.submit(*content)
         took_effect.append(receipt)
         try:
             # This sends the same bytes again, so from here on only the proof can fail.
-            receipt = receipt_of(await writer.relay(transaction, Wait.CERTIFIED, None))
+            receipt = await ledger.send(present(Sending.of(ledger).last), certified=True)
             return receipt, await ledger.prove(proofs.transaction(receipt.transaction_id))
         except LedgerError as error:
             detail = _with_effect_note(error.detail, receipt, proof_file=out)
@@ -158,41 +123,25 @@ def submit_with_receipt(file: io.BufferedIOBase, out: Path, connection: Connecti
     try:
         receipt, proof = connection.run(work)
     except KeyboardInterrupt:
-        for each in took_effect:
-            click.echo(f"The {_with_effect_note('', each, proof_file=out)}", err=True)
+        for receipt in took_effect:
+            click.echo(f"The {_with_effect_note('', receipt, proof_file=out)}", err=True)
         raise
     try:
         save_proof(proof, out)
     except click.FileError as error:
         raise click.FileError(str(out), _with_effect_note(error.message, receipt)) from error
+    record = {
+        "transaction_id": receipt.transaction_id,
+        "stage": Stage.CERTIFIED,
+        "file": out,
+        "bytes": len(proof.raw),
+        "proof": proof.proven.as_json(),
+    }
     try:
-        _print_receipt(receipt, proof, out, connection, read_warnings(content))
+        show(Answer(record, proof_lines(proof, out, connection), read_warnings(content)))
     except OSError:
         click.echo(f"The transaction took effect, and its proof is in {out}.", err=True)
         raise
-
-
-def _print_receipt(
-    receipt: TransactionReceipt,
-    proof: Proof,
-    out: Path,
-    connection: Connection,
-    warnings: Sequence[str],
-) -> None:
-    if wants_json():
-        status = {"transaction_id": receipt.transaction_id, "stage": Stage.CERTIFIED}
-        print_json(
-            {
-                **status,
-                "file": out,
-                "bytes": len(proof.raw),
-                "proof": proof.proven.as_json(),
-                **warnings_json(warnings),
-            }
-        )
-    else:
-        print_proof(proof, out, connection)
-        print_warnings(warnings)
 
 
 def _check_writable(out: Path) -> None:

@@ -3,10 +3,12 @@
 import base64
 import io
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import click
 
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.arguments import hex_bytes
 from twinledger.cli.shell.asking.options import ask, asking_terms
 from twinledger.cli.shell.connection import (
@@ -21,18 +23,19 @@ from twinledger.cli.shell.consent import consent_options, implausible_option, pu
 from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
-from twinledger.cli.shell.output import print_fields, print_json, wants_json
-from twinledger.cli.shell.proving import proof_options, write_proof
+from twinledger.cli.shell.output import fields_text, json_text
+from twinledger.cli.shell.proving import proof_options, prove_to_file
 from twinledger.cli.shell.rendering import event_lines, outcome_text
 from twinledger.cli.transactions.dry_run import simulate_lines
 from twinledger.cli.transactions.lines import only_transaction
 from twinledger.cli.transactions.report import Report
-from twinledger.cli.transactions.submitting import sign_line, submit_lines, submit_with_receipt
-from twinledger.client import Identity, Wait, proofs
-from twinledger.client.internal.writing import WINDOW, consenting
+from twinledger.cli.transactions.submitting import submit_lines, submit_with_receipt
+from twinledger.client import Identity, TransactionStatus, Wait, proofs, sign_offline
 from twinledger.v1 import transaction_pb2
 
 _ID_BYTES = 32
+_WINDOW = 1024
+"""How many lines are in flight at a time."""
 
 
 @click.group(cls=ExampledGroup, example="twinledger tx submit operations.jsonl --devnet D")
@@ -113,7 +116,7 @@ def submit(
         submit_with_receipt(file, receipt, connection)
         return
     report = Report()
-    window = 1 if in_order else WINDOW
+    window = 1 if in_order else _WINDOW
     with report:
         connection.run(
             lambda ledger: submit_lines(
@@ -152,7 +155,7 @@ def sign(
     public: bool,
     target: Target,
     co_signers: tuple[Identity, ...],
-) -> None:
+) -> Answer:
     """Signs one transaction and prints it as JSON, without sending it.
 
     FILE has one line, as for `tx submit`. No node is asked. Send the output within five minutes: to
@@ -161,20 +164,21 @@ def sign(
     """
     if wait and not grpcurl:
         raise click.UsageError("--wait needs --grpcurl")
-    with consenting(public):
-        signed = sign_line(file, target, co_signers)
+    content = only_transaction(file, "this command")
+    authors = [target.identity, *co_signers] if target.identity else co_signers
+    signed = sign_offline(target.trusted.chain_id, authors, *content, public=public)
+    record: object = transaction_pb2.SignedTransaction.FromString(signed.raw)
     if grpcurl:
         # Protobuf's own JSON has bytes in base64, where ours has hex.
         transaction, until = base64.b64encode(signed.raw).decode(), Wait(wait or Wait.COMMITTED)
-        print_json({"transaction": transaction, "wait_for": f"WAIT_FOR_{until.name}"})
-    else:
-        print_json(transaction_pb2.SignedTransaction.FromString(signed.raw))
+        record = {"transaction": transaction, "wait_for": f"WAIT_FOR_{until.name}"}
+    return Answer(record, json_text(record), is_bare=True)
 
 
 @tx.command(example="twinledger tx status 64HEX --devnet D")
 @click.argument("transaction_id", metavar="ID")
 @connection_options
-def status(transaction_id: str, connection: Connection) -> None:
+def status(transaction_id: str, connection: Connection) -> Answer:
     """Shows what became of a transaction.
 
     Its stage is UNKNOWN (the node has no record of it), PENDING (it is waiting), COMMITTED (it took
@@ -183,11 +187,12 @@ def status(transaction_id: str, connection: Connection) -> None:
     """
     id_bytes = _parse_id(transaction_id)
     state = connection.run(lambda ledger: ledger.transaction(id_bytes))
-    if wants_json():
-        print_json(state)
-        return
+    return Answer(state, _status_lines(transaction_id, state))
+
+
+def _status_lines(transaction_id: str, state: TransactionStatus) -> Iterator[str]:
     receipt = state.receipt
-    print_fields(
+    yield fields_text(
         [
             ("transaction", transaction_id),
             ("stage", state.stage),
@@ -197,20 +202,20 @@ def status(transaction_id: str, connection: Connection) -> None:
         ]
     )
     for line in event_lines(receipt) if receipt else ():
-        click.echo(f"  {line}")
+        yield f"  {line}"
 
 
 @tx.command(example="twinledger tx prove 64HEX --out one.proof --devnet D")
 @click.argument("transaction_id", metavar="ID")
 @proof_options
-def prove(transaction_id: str, head: Path | None, out: Path, connection: Connection) -> None:
+def prove(transaction_id: str, head: Path | None, out: Path, connection: Connection) -> Answer:
     """Writes a receipt: a file that proves what became of a transaction.
 
     Enough members must have signed its block. Anyone can check the file with `twinledger verify`,
     offline and without trusting the node that made it.
     """
     question = proofs.transaction(_parse_id(transaction_id))
-    write_proof(question, head, out, connection)
+    return prove_to_file(question, head, out, connection)
 
 
 def _parse_id(text: str) -> bytes:

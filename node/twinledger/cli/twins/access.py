@@ -1,55 +1,52 @@
 """`twinledger access`: show, explain and change who may do what to a twin."""
 
-from collections.abc import Callable, Sequence
-from functools import partial
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from functools import partial, wraps
+from itertools import chain
 from typing import Any, Final
 
 import click
 
 from twinledger.cli.rules.reading import coming_lines
-from twinledger.cli.shell.answers import narrate
+from twinledger.cli.shell.answers import Answer, for_people, narrate, warn_programs
 from twinledger.cli.shell.arguments import escaping, time_of
 from twinledger.cli.shell.asking.options import asking_terms, is_buyer
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
-from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
+from twinledger.cli.shell.dry_runs import dry_run_option, submit_or_simulate, write_answer
 from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
 from twinledger.cli.shell.options import expected_version_option
 from twinledger.cli.shell.output import (
     explains,
     leave_to_explain,
-    print_json,
-    print_notes,
-    print_sentence,
-    print_table,
+    note_lines,
+    sentence,
+    table_text,
     time_text,
-    wants_json,
 )
 from twinledger.cli.shell.rendering import LABEL_STAYS, is_aside_of_sale, read_warnings
 from twinledger.cli.twins.public_page import warn_if_page_ends
-from twinledger.cli.twins.writing import submits
 from twinledger.client import (
     AccessDecision,
     Effect,
+    Explanation,
+    Finding,
     FleetRule,
     Ground,
     Ledger,
     Operation,
     Permission,
     SignOff,
-    Simulation,
     Subject,
-    TransactionReceipt,
+    TwinPolicy,
     operations,
 )
-from twinledger.client.internal.connection import session_of
-from twinledger.client.internal.governing import sale_warning
-from twinledger.client.internal.reading import following
 from twinledger.core.ledger.escapes import escape_key, with_own_names
 from twinledger.core.ledger.json_form import record_to_json, to_json
 from twinledger.core.proofs.wording.phrases import listing
 from twinledger.core.twins.access_rules import AnyRule
-from twinledger.system.warning import warn
+from twinledger.system.warning import redirected
 
 _GROUNDS: Final = {
     Ground.OWNER_ADMIN: "the owner's admins always administer and read its twins",
@@ -131,38 +128,37 @@ twinledger access list --model Pump --devnet D
 )
 @click.option("--owner", default="", metavar="MEMBER", help="With --model: whose. Default: yours.")
 @connection_options
-def list_rules(twin_id: str, fleet: str | None, owner: str, connection: Connection) -> None:
+def list_rules(twin_id: str, fleet: str | None, owner: str, connection: Connection) -> Answer:
     """Shows a twin's rights, fleet rights and sign-offs, as far as you may see them."""
     if fleet is not None:
-        _list_fleet(fleet, owner, connection)
-        return
+        rules = connection.run(lambda ledger: ledger.access.fleet_rules(fleet, owner=owner))
+        return Answer({"fleet_rules": rules}, _fleet_lines(rules, fleet, owner))
     if owner:
         raise click.UsageError("--owner goes with --model")
     policy = connection.run(lambda ledger: ledger.access.policy(twin_id))
-    if wants_json():
-        print_json(policy)
-        return
-    print_sentence(f"{twin_id}, owned by {policy.owner}, at height {policy.height}")
-    for line in (*map(_rule_text, policy.rules), *map(_sign_off_text, policy.sign_offs)):
-        click.echo(f"  {line}")
-    for rule in policy.fleet_rules:
-        click.echo(f"  {_fleet_rule_text(rule)}")
+    return Answer(policy, _policy_lines(twin_id, policy))
+
+
+def _policy_lines(twin_id: str, policy: TwinPolicy) -> Iterator[str]:
+    yield sentence(f"{twin_id}, owned by {policy.owner}, at height {policy.height}")
+    entries = [
+        *map(_rule_text, policy.rules),
+        *map(_sign_off_text, policy.sign_offs),
+        *map(_fleet_rule_text, policy.fleet_rules),
+    ]
+    for entry in entries:
+        yield f"  {entry}"
     if policy.partial:
-        click.echo("  and more, which you may not see")
-    elif not (policy.rules or policy.sign_offs or policy.fleet_rules):
-        click.echo("  nothing beside the default rights")
+        yield "  and more, which you may not see"
+    elif not entries:
+        yield "  nothing beside the default rights"
 
 
-def _list_fleet(model: str, owner: str, connection: Connection) -> None:
-    rules = connection.run(lambda ledger: ledger.access.fleet_rules(model, owner=owner))
-    if wants_json():
-        print_json({"fleet_rules": rules})
-        return
-    for rule in rules:
-        click.echo(_fleet_rule_text(rule))
+def _fleet_lines(rules: Sequence[FleetRule], model: str, owner: str) -> Iterator[str]:
+    yield from map(_fleet_rule_text, rules)
     if not rules:
         scope = f" for {model}. To list all, pass --model ''" if model else ""
-        print_sentence(f"{owner or 'Your member'} has no fleet rights{scope}.")
+        yield sentence(f"{owner or 'Your member'} has no fleet rights{scope}.")
 
 
 @access.command(
@@ -175,7 +171,7 @@ twinledger access explain utility/gateway-1 pump-7 --devnet D
 @twin_argument
 @click.argument("path", default="", callback=escaping(escape_key))
 @connection_options
-def explain(about: str, twin_id: str, path: str, connection: Connection) -> None:
+def explain(about: str, twin_id: str, path: str, connection: Connection) -> Answer:
     """Shows what an identity may do at a path of a twin, and which grant or denial decides it.
 
     Without a PATH it covers the whole twin. You may ask about another identity only if you
@@ -184,27 +180,53 @@ def explain(about: str, twin_id: str, path: str, connection: Connection) -> None
     explanation = connection.run(
         lambda ledger: ledger.access.explain(twin_id, path, identity=about)
     )
-    if wants_json():
-        decisions = [
-            record_to_json(each, permission=_permission_text(each.permission), because=reason(each))
-            for each in explanation.decisions
-        ]
-        question = {"identity": about, "twin": twin_id, "path": path}
-        print_json(question | record_to_json(explanation, decisions=decisions))
-        return
-    print_sentence(
-        f"{about}, of {path or 'the whole'} of {twin_id}, at height {explanation.height}"
-    )
-    rows = [
-        (_permission_text(each.permission), "yes" if each.allowed else "no", reason(each))
-        for each in explanation.decisions
+    decisions = [
+        record_to_json(
+            decision, permission=_permission_text(decision.permission), because=reason(decision)
+        )
+        for decision in explanation.decisions
     ]
-    print_table(("MAY", "ANSWER", "BECAUSE"), rows)
+    question = {"identity": about, "twin": twin_id, "path": path}
+    heading = f"{about}, of {path or 'the whole'} of {twin_id}, at height {explanation.height}"
+    return Answer(
+        question | record_to_json(explanation, decisions=decisions),
+        [sentence(heading), _decisions_table(explanation)],
+    )
+
+
+def _decisions_table(explanation: Explanation) -> str:
+    rows = [
+        (
+            _permission_text(decision.permission),
+            "yes" if decision.allowed else "no",
+            reason(decision),
+        )
+        for decision in explanation.decisions
+    ]
+    return table_text(("MAY", "ANSWER", "BECAUSE"), rows)
 
 
 def _changes_policy(build: Callable[..., Operation]) -> Callable[..., Any]:
-    """Applies `submits`, and adds `--expected-version`."""
-    return expected_version_option(submits(build))
+    """Turns a function that returns a change of rights into a command that submits it."""
+
+    @expected_version_option
+    @dry_run_option
+    @writing_options
+    @wraps(build)
+    def submit(*, dry_run: bool, connection: Connection, **arguments: Any) -> Answer:
+        operation = build(**arguments)
+
+        async def send(ledger: Ledger) -> Answer:
+            findings = await ledger.access.findings(operation)
+            result = await submit_or_simulate(ledger, [operation], dry_run=dry_run)
+            # A receipt is followed by notes, while a dry run has only findings.
+            notes = [] if dry_run else [note for note in findings if note.code == "FLEET_SCOPE"]
+            warnings = [finding for finding in findings if finding not in notes]
+            return write_answer(result, [*read_warnings([operation]), *warnings], notes=notes)
+
+        return connection.run(send)
+
+    return submit
 
 
 @access.command(
@@ -367,31 +389,38 @@ def transfer(
     expected_version: int | None,
     dry_run: bool,
     connection: Connection,
-) -> None:
+) -> Answer:
     """Transfers a twin to another member. An admin or operator of that member must sign too.
 
     Its rights and sign-offs stay as they are. It is bound by the rules that the new owner has
     accepted; a note names each that ends or starts. The new owner is shown the rules that follow
     the twin, and its admin or delegate must agree to them. Begin with --dry-run.
     """
-    build = partial(operations.transfer_twin, twin_id, new_owner, expected_version=expected_version)
-    build = partial(build, keep_custody=keep_custody)
     leave_to_explain(is_aside_of_sale)
 
-    async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
+    async def send(ledger: Ledger) -> Answer:
         await warn_if_page_ends(ledger, connection.target, twin_id, owner=new_owner)
-        coming = await following(session_of(ledger), twin_id, new_owner, None)
-        versions = [each.id for each in coming]
-        if versions and wants_json():
-            warn([sale_warning(twin_id, new_owner, versions)])
-        elif versions and (not asking_terms() or is_buyer(ledger, new_owner) or explains()):
-            narrate(coming_lines(twin_id, [await ledger.rules.get(each) for each in versions]))
-            click.echo()
-        sale = build(rules=versions, grant_writes=any(it.writes_without_grant for it in coming))
-        return await submit_or_simulate(ledger, [sale], dry_run=dry_run)
+        findings: list[Finding] = []
+        with redirected(findings.append):  # they name the rules, whose whole texts people get
+            sale = await ledger.prepare.transfer(
+                twin_id, new_owner, keep_custody=keep_custody, expected_version=expected_version
+            )
+        warn_programs(findings)
+        narrate(await for_people(partial(_rules_of_sale, ledger, sale[0]), list[str]()))
+        result = await submit_or_simulate(ledger, sale, dry_run=dry_run)
+        answer = write_answer(result, read_warnings(sale))
+        return replace(answer, text=chain(answer.text, note_lines(LABEL_STAYS)))
 
-    print_result(connection.run(send), read_warnings([build()]))
-    print_notes(LABEL_STAYS)
+    return connection.run(send)
+
+
+async def _rules_of_sale(ledger: Ledger, sale: Operation) -> list[str]:
+    """Returns the texts of the rules that follow a twin. A seller who only asks needs none."""
+    terms = sale.transfer_twin
+    if terms.rules and (not asking_terms() or is_buyer(ledger, terms.new_owner) or explains()):
+        rules = [await ledger.rules.get(version) for version in terms.rules]
+        return [*coming_lines(terms.twin_id, rules), ""]
+    return []
 
 
 def _permissions(names: Sequence[str]) -> list[Permission]:

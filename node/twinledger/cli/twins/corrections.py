@@ -1,14 +1,15 @@
 """`twinledger twin correct` and `twin corrections`: changes a sample, and lists such changes."""
 
-from collections.abc import Iterable, Sequence
-from dataclasses import replace
-from functools import partial
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import click
 
 from twinledger.bulk.tables.mapping import TableMapping
+from twinledger.cli.shell.answers import (
+    Answer,
+)
 from twinledger.cli.shell.arguments import escaping, time_of
 from twinledger.cli.shell.asking.options import ask, asking_terms
 from twinledger.cli.shell.completion import twin_argument
@@ -18,27 +19,31 @@ from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import partial_option
 from twinledger.cli.shell.output import (
-    print_json,
-    print_sentence,
-    print_table,
+    sentence,
+    table_text,
     time_text,
-    wants_json,
-    warnings_json,
 )
 from twinledger.cli.shell.rendering import duration_note, event_lines, value_text
-from twinledger.cli.shell.sample_files import read_source
 from twinledger.cli.shell.table_options import series_options
-from twinledger.cli.twins.model_values import Fitter
-from twinledger.cli.twins.sample_types import fitted_file
 from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
-from twinledger.client import Corrected, Ledger, SampleChange, Samples, Timestamp
-from twinledger.client.internal.reading import possible_notices, without_notices
-from twinledger.client.internal.writing import SeriesCorrector, Wanted, withdrawals, writer_of
+from twinledger.client import (
+    Corrected,
+    Correction,
+    Ledger,
+    PropertyValue,
+    SampleChange,
+    SampleSource,
+    Slot,
+    Timestamp,
+)
+from twinledger.core.inputs.values import read_sample
 from twinledger.core.ledger.errors import Code
-from twinledger.core.ledger.escapes import escape_path, path_name, twin_name
+from twinledger.core.ledger.escapes import escape_path, path_name
 from twinledger.core.ledger.json_form import to_json
 from twinledger.core.ledger.receipt import Firing
 from twinledger.core.proofs.wording.phrases import plural
+
+_LISTED_MAX: Final = 10
 
 
 @exampled_command(
@@ -90,7 +95,7 @@ def correct(
     mapping: TableMapping,
     dry_run: bool,
     connection: Connection,
-) -> None:
+) -> Answer:
     """Gives the sample of a TIME another VALUE, or withdraws it.
 
     Totals then have the corrected figures, and count the correction. The old value stays on the
@@ -102,91 +107,84 @@ def correct(
         raise click.UsageError("--until needs --withdraw, and takes no --old")
     if file is None and mapping.given().keys() - {"zone"}:
         raise click.UsageError("the options for tables need --samples FILE")
-    source, zone = None, connection.target.trusted.zone
-    if file is not None:
-        source = read_source(file, mapping, path_name(series), as_text=text, default_zone=zone)
+    source = None if file is None else read_source(file, series, mapping, connection, as_text=text)
 
     async def send(ledger: Ledger) -> Corrected:
-        read, samples = partial(Fitter(ledger, twin_id).sample, series, as_text=text), None
-        wrong, new = [None if each is None else await read(each) for each in (old, value)]
-        if source is not None:
-            copy = await fitted_file(
-                ledger, twin_id, series, replace(source, twin=twin_name(twin_id))
-            )
-            samples = Samples(map(Timestamp, copy.times_us), copy.values)
-        wanted = [Wanted.of(Timestamp(time_us), wrong, new, withdrawn=withdraw)]
+        sample, terms = (twin_id, series, Timestamp(time_us)), dict[str, Any](reason=reason)
+        for argument, typed in (("old", old), ("value", value)):
+            if typed is not None:
+                terms[argument] = await _sample_value(ledger, twin_id, series, typed, as_text=text)
         if until_us is not None:
-            corrector = _corrector(ledger, twin_id, series, reason, samples)
-            wanted = await withdrawals(corrector, time_us, until_us)
-        return await correct_series(
-            ledger, twin_id, series, wanted, reason, samples, dry_run=dry_run
-        )
+            terms["until"] = Timestamp(until_us)
+        if source is not None:
+            terms["samples"] = await ledger.readings.read_file(twin_id, series, source)
+        if asking_terms():
+            prepare = ledger.prepare.withdraw if withdraw else ledger.prepare.correct
+            await ask(ledger, await prepare(*sample, **terms))
+        change = ledger.twins.withdraw if withdraw else ledger.twins.correct
+        return await change(*sample, **terms, dry_run=dry_run)
 
     result = connection.run(send)
-    if wants_json():
-        print_json({"twin": twin_id, "series": series, **to_json(result), **warnings_json([])})
-    else:
-        print_corrected(f"{twin_id}'s {series}", result)
+    return Answer(
+        {"twin": twin_id, "series": series, **to_json(result)},
+        corrected_lines(f"{twin_id}'s {series}", result),
+    )
 
 
-async def correct_series(
-    ledger: Ledger,
-    twin_id: str,
-    series: str,
-    wanted: Iterable[Wanted],
-    reason: str,
-    copy: Samples | None = None,
-    *,
-    dry_run: bool,
-) -> Corrected:
-    """Corrects samples, or asks for the approval of that. The names are in the ledger's form."""
-    corrector = _corrector(ledger, twin_id, series, reason, copy)
-    if asking_terms():
-        await ask(ledger, await corrector.for_approval(wanted))
-    return await corrector.run(wanted, dry_run=dry_run)
+async def _sample_value(
+    ledger: Ledger, twin_id: str, series: str, text: str, *, as_text: bool
+) -> PropertyValue:
+    if as_text:
+        return read_sample(text, as_text=True)
+    return (await ledger.twins.parse(twin_id, {series: text}, slot=Slot.SERIES))[series]
 
 
-def _corrector(
-    ledger: Ledger, twin_id: str, series: str, reason: str, copy: Samples | None
-) -> SeriesCorrector:
-    writer = writer_of(ledger)
-    return SeriesCorrector(writer.session, writer, writer.reads, twin_id, series, reason, copy)
+def read_source(
+    file: Path, series: str, mapping: TableMapping, connection: Connection, *, as_text: bool
+) -> SampleSource:
+    """Loads the table of a series. Its times without a zone are in the profile's."""
+    zone = connection.target.trusted.zone
+    return SampleSource.read(
+        file, path_name(series), as_text=as_text, options=mapping.given(), default_zone=zone
+    )
 
 
-def print_corrected(subject: str, result: Corrected) -> None:
-    """Prints the first changes of a series that were made, or that would be."""
-    for change in result.changes[:10]:
+def corrected_lines(subject: str, result: Corrected) -> Iterator[str]:
+    """Yields the first changes of a series that were made, or that would be."""
+    for change in result.changes[:_LISTED_MAX]:
         sample, old = f"{subject} at {Timestamp(change.time_us).isoformat()}", _text(change.old)
-        verbs = (
-            ("Corrected", "Withdrew") if result.receipts else ("Would correct", "Would withdraw")
-        )
-        how = f", which was {old}" if change.withdrawn else f" from {old} to {_text(change.new)}"
-        print_sentence(f"{verbs[change.withdrawn]} {sample}{how}.")
-    if rest := result.changes[10:]:
-        click.echo(f"Likewise {plural(len(rest), 'more sample')}.")
+        if change.withdrawn:
+            verb = "Withdrew" if result.receipts else "Would withdraw"
+            yield sentence(f"{verb} {sample}, which was {old}.")
+        else:
+            verb = "Corrected" if result.receipts else "Would correct"
+            yield sentence(f"{verb} {sample} from {old} to {_text(change.new)}.")
+    if rest := result.changes[_LISTED_MAX:]:
+        yield f"Likewise {plural(len(rest), 'more sample')}."
     if result.receipts:
         last = result.receipts[-1]
-        for line in event_lines(last)[last.firings[0].position :] if last.firings else ():
-            click.echo(line)
-        _print_likely_cause(last.firings)
-        click.echo(f"in block {last.height}, transaction {last.transaction_id.hex()}")
+        if last.firings:
+            yield from event_lines(last)[last.firings[0].position :]
+        yield from _likely_cause(last.firings)
+        yield f"in block {last.height}, transaction {last.transaction_id.hex()}"
         return
     if result.simulation:
-        for firing in without_notices(result.simulation.receipt):
+        receipt = result.simulation.receipt
+        for firing in receipt.firings_without_notices:
             verb, note = "fail" if firing.failed else "fire", duration_note(firing.detail)
-            print_sentence(f"The rule {firing.rule} would {verb}.{note}")
-        _print_likely_cause(result.simulation.receipt.firings)
-        for firing in possible_notices(result.simulation.receipt):
-            print_sentence(f"The rule {firing.rule} would raise an alarm after failing.")
+            yield sentence(f"The rule {firing.rule} would {verb}.{note}")
+        yield from _likely_cause(receipt.firings)
+        for notice in receipt.notices:
+            yield sentence(f"The rule {notice.rule} would raise an alarm after failing.")
     else:
-        click.echo("Its hour takes several transactions or is private, so rules were not tried.")
-    click.echo("Nothing was changed. This is one node's unproven answer.")
+        yield "Its hour takes several transactions or is private, so rules were not tried."
+    yield "Nothing was changed. This is one node's unproven answer."
 
 
-def _print_likely_cause(firings: Iterable[Firing]) -> None:
+def _likely_cause(firings: Iterable[Firing]) -> Iterator[str]:
     """Only admins and auditors get the detail that tells an unknown duration from other errors."""
-    if any(it.code == Code.RULE_ERROR and not it.detail for it in firings):
-        click.echo(
+    if any(firing.code == Code.RULE_ERROR and not firing.detail for firing in firings):
+        yield (
             "That is usual for a rule with a duration: after a correction the ledger cannot tell"
             " the duration, so a mirror judges any alarm."
         )
@@ -214,31 +212,33 @@ def list_corrections(
     end: int | None,
     is_partial: bool,
     connection: Connection,
-) -> None:
+) -> Answer:
     """Lists the corrected samples of a series: old and new value, who, when and why.
 
     A TIME is that of the samples. The list is proven to be complete, also after pruning.
     """
     corrections = connection.run(
-        lambda it: it.twins.corrections(twin_id, series, start, end, partial=is_partial)
+        lambda ledger: ledger.twins.corrections(twin_id, series, start, end, partial=is_partial)
     )
-    if wants_json():
-        content = {"twin": twin_id, "series": series, "corrections": list(corrections)}
-        print_json(content | warnings_json([]))
-    elif not corrections:
-        click.echo("No sample was corrected.")
-    else:
-        rows = [
-            (
-                *_cells(change),
-                ",".join(it.origin.authors),
-                time_text(it.origin.block_time_us),
-                it.reason,
-            )
-            for it in corrections
-            for change in it.changes
-        ]
-        print_table(("SAMPLE", "OLD", "NEW", "BY", "WHEN", "REASON"), rows)
+    record = {"twin": twin_id, "series": series, "corrections": corrections}
+    return Answer(record, _correction_lines(corrections))
+
+
+def _correction_lines(corrections: Sequence[Correction]) -> Iterator[str]:
+    if not corrections:
+        yield "No sample was corrected."
+        return
+    rows = [
+        (
+            *_cells(change),
+            ",".join(correction.origin.authors),
+            time_text(correction.origin.block_time_us),
+            correction.reason,
+        )
+        for correction in corrections
+        for change in correction.changes
+    ]
+    yield table_text(("SAMPLE", "OLD", "NEW", "BY", "WHEN", "REASON"), rows)
 
 
 def _cells(change: SampleChange) -> Sequence[str]:

@@ -1,5 +1,6 @@
 """`twinledger twin hand-over`, `twin custody` and `twin report-custody`: who has a twin's thing."""
 
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
@@ -7,6 +8,7 @@ from typing import Any, Final
 import click
 
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.arguments import escaping, seconds_of, time_of
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import (
@@ -15,17 +17,14 @@ from twinledger.cli.shell.connection import (
     connection_options,
     writing_options,
 )
-from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
+from twinledger.cli.shell.dry_runs import dry_run_option, submit_or_simulate, write_answer
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import full_option, rare_option
 from twinledger.cli.shell.output import (
-    print_json,
-    print_notes,
-    print_sentence,
-    print_table,
+    note_lines,
+    sentence,
+    table_text,
     time_text,
-    wants_json,
-    warnings_json,
 )
 from twinledger.cli.shell.rendering import value_text
 from twinledger.client import (
@@ -38,10 +37,8 @@ from twinledger.client import (
     Simulation,
     TransactionReceipt,
 )
-from twinledger.client.internal.writing import reporting, writer_of
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.escapes import escape_relationship, twin_name
-from twinledger.core.ledger.json_form import to_json
 from twinledger.core.ledger.untrusted import printable
 from twinledger.core.proofs.wording.phrases import plural
 from twinledger.core.queries.handing_over import CONTAINS
@@ -101,7 +98,7 @@ def hand_over(
     connection: Connection,
     co_signers: tuple[Identity, ...],
     **terms: Any,
-) -> None:
+) -> Answer:
     """Hands a twin's thing over to another member, whose operator must accept it.
 
     The owner stays the same. The receiver sees the twin's values and open alarms, and accepts in
@@ -109,26 +106,23 @@ def hand_over(
     """
     signing = replace(connection, co_signers=co_signers)
     result = signing.run(lambda ledger: ledger.custody.hand_over(twin_id, receiver, **terms))
-    if wants_json():
-        print_json(to_json(result) | warnings_json([]))
-    elif outcome := result.receipt or result.simulation:
-        print_result(outcome, [])
-    else:
-        _print_offer(result)
+    outcome = result.receipt or result.simulation
+    return Answer(result, write_answer(outcome).text if outcome else _offer_lines(result))
 
 
-def _print_offer(result: HandOver) -> None:
+def _offer_lines(result: HandOver) -> Iterator[str]:
     thing = printable(twin_name(result.twin_id))
-    thing += f" with {plural(len(result.parts), 'part')}" if result.parts else ""
+    if result.parts:
+        thing += f" with {plural(len(result.parts), 'part')}"
     if result.approval is None or (number := result.approval.number) is None:
-        click.echo(f"Would offer {thing} to {result.receiver}. Nothing was asked or changed.")
+        yield f"Would offer {thing} to {result.receiver}. Nothing was asked or changed."
         return
-    print_sentence(
+    yield sentence(
         f"Approval {number} offers {thing} to {result.receiver}. It stays with {result.giver} until"
         " that is accepted."
     )
-    print_notes(f"It can be accepted until {time_text(result.approval.expires_at_us)}.")
-    click.echo(f"To see the answer: {next_command(Step.SHOW_APPROVAL, number=number)}")
+    yield from note_lines(f"It can be accepted until {time_text(result.approval.expires_at_us)}.")
+    yield f"To see the answer: {next_command(Step.SHOW_APPROVAL, number=number)}"
 
 
 @exampled_command("custody", example="twinledger twin custody box-5 --devnet D")
@@ -151,20 +145,24 @@ def _print_offer(result: HandOver) -> None:
 @connection_options
 def custody(
     twin_id: str, limit: int, before: int | None, full: bool, connection: Connection
-) -> None:
+) -> Answer:
     """Shows who has a twin's thing, and who had it when."""
-    result = connection.run(lambda it: it.custody.get(twin_id, limit=limit, before=before or 0))
-    if wants_json():
-        print_json(result)
-        return
-    print_sentence(_headline(result))
+    result = connection.run(
+        lambda ledger: ledger.custody.get(twin_id, limit=limit, before=before or 0)
+    )
+    return Answer(result, _custody_lines(result, full=full))
+
+
+def _custody_lines(result: Custody, *, full: bool) -> Iterator[str]:
+    yield sentence(_headline(result))
     if not result.entries:
         return
-    rows = [_row(*each, full=full) for each in enumerate(result.entries, result.earlier + 1)]
-    click.echo()
-    print_table(("NO.", "TIME", "WHAT", "SIGNED BY", "REMARKS"), rows)
+    numbered = enumerate(result.entries, result.earlier + 1)
+    rows = [_row(number, entry, full=full) for number, entry in numbered]
+    yield ""
+    yield table_text(("NO.", "TIME", "WHAT", "SIGNED BY", "REMARKS"), rows)
     if result.earlier:
-        click.echo(f"There are earlier entries: add --before {result.earlier + 1}.")
+        yield f"There are earlier entries: add --before {result.earlier + 1}."
 
 
 def _headline(result: Custody) -> str:
@@ -180,10 +178,15 @@ def _headline(result: Custody) -> str:
 
 def _row(number: int, entry: CustodyEntry, *, full: bool) -> tuple[object, ...]:
     time_us = entry.origin.effective_time_us if entry.kind.is_report else entry.since_us
-    remarks = [f"RESERVATION {value_text(entry.reservation, full=full)}"] * bool(entry.reservation)
-    remarks += [value_text(entry.note, full=full)] * bool(entry.note)
-    remarks += [f"photo {entry.photo}"] * bool(entry.photo)
-    remarks += [f"in {twin_name(entry.container)}"] * bool(entry.container)
+    remarks = []
+    if entry.reservation:
+        remarks.append(f"RESERVATION {value_text(entry.reservation, full=full)}")
+    if entry.note:
+        remarks.append(value_text(entry.note, full=full))
+    if entry.photo:
+        remarks.append(f"photo {entry.photo}")
+    if entry.container:
+        remarks.append(f"in {twin_name(entry.container)}")
     signers = ", ".join(entry.origin.authors)
     return number, time_text(time_us), _what(entry), signers, "; ".join(remarks) or None
 
@@ -214,7 +217,7 @@ def _what(entry: CustodyEntry) -> str:
 @writing_options
 def report_custody(
     *, twin_id: str, fault: str, reason: str, at: int | None, dry_run: bool, connection: Connection
-) -> None:
+) -> Answer:
     """Records, as the owner, that the custodian has lost a twin's thing or does not answer.
 
     The custodian stays answerable for it. From then on you can hand it over in the custodian's
@@ -222,7 +225,7 @@ def report_custody(
     """
 
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
-        operation = await reporting(writer_of(ledger), twin_id, reason, lost=fault == "lost", at=at)
-        return await submit_or_simulate(ledger, [operation], dry_run=dry_run)
+        report = await ledger.prepare.report_custody(twin_id, reason, lost=fault == "lost", at=at)
+        return await submit_or_simulate(ledger, report, dry_run=dry_run)
 
-    print_result(connection.run(send), [])
+    return write_answer(connection.run(send))

@@ -5,28 +5,24 @@ from functools import partial
 
 import click
 
+from twinledger.cli.shell.answers import Answer, narrate, show
 from twinledger.cli.shell.arguments import escaping, seconds_of, unless_assignment
 from twinledger.cli.shell.asking.options import ask, asking_terms
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.dry_runs import (
     dry_run_option,
-    print_result,
-    print_simulation,
     submit_or_simulate,
+    write_answer,
 )
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import full_option
 from twinledger.cli.shell.output import (
-    print_json,
-    print_json_line,
-    print_sentence,
-    print_table,
+    sentence,
+    table_text,
     time_text,
-    wants_json,
 )
 from twinledger.cli.shell.rendering import value_text
-from twinledger.cli.twins.model_values import Fitter
 from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
 from twinledger.client import (
     Command,
@@ -34,11 +30,11 @@ from twinledger.client import (
     CommandStatus,
     Ledger,
     Simulation,
+    Slot,
     TransactionReceipt,
     Twin,
     operations,
 )
-from twinledger.core.inputs.fitting import Slot
 from twinledger.core.inputs.values import read_value
 from twinledger.core.ledger.escapes import escape_path, path_name
 from twinledger.core.ledger.untrusted import printable
@@ -84,11 +80,11 @@ def send_command(
     dry_run: bool,
     full: bool,
     connection: Connection,
-) -> None:
+) -> Answer:
     """Asks a twin's devices to do something, such as reboot, with a VALUE if it needs one."""
 
     async def send(ledger: Ledger) -> CommandOutcome | Simulation:
-        value = await Fitter(ledger, twin_id).value(Slot.REQUEST, name, request)
+        value = (await ledger.twins.parse(twin_id, {name: request}, slot=Slot.REQUEST))[name]
         if dry_run or asking_terms():
             due = ledger.now_us + within * 1_000_000
             operation = operations.send_command(twin_id, name, value, deadline=due, device=device)
@@ -96,20 +92,15 @@ def send_command(
         sent = await ledger.twins.command(
             twin_id, name, value, within_seconds=within, device=device, wait=False
         )
-        if not wants_json():
-            print_sentence(f"Sent {name} to {twin_id} as request {sent.number}.")
+        narrate(sentence(f"Sent {name} to {twin_id} as request {sent.number}."))
         return await ledger.twins.outcome(twin_id, sent.number) if wait else sent
 
     outcome = connection.run(send)
     if isinstance(outcome, Simulation):
-        print_simulation(outcome, [])
-        return
-    if wants_json():
-        print_json(outcome)
-    elif wait:
-        click.echo(_outcome_text(outcome, full))
-    if outcome.status in (CommandStatus.FAILED, CommandStatus.EXPIRED):
-        raise click.exceptions.Exit(1)
+        return write_answer(outcome)
+    has_failed = outcome.status in (CommandStatus.FAILED, CommandStatus.EXPIRED)
+    lines = [_outcome_text(outcome, full)] if wait else []
+    return Answer(outcome, lines, exit_code=int(has_failed), is_bare=True)
 
 
 def _outcome_text(outcome: CommandOutcome, full: bool) -> str:
@@ -147,14 +138,11 @@ def list_commands(twin_id: str, follow: bool, full: bool, connection: Connection
         async with aclosing(ledger.twins.commands(twin_id, follow=follow)) as requests:
             async for request in requests:
                 count += 1
-                if wants_json():
-                    print_json_line(request)
-                else:
-                    click.echo(_request_text(request, full))
+                show(Answer(request, _request_text(request, full), is_bare=True), one_line=True)
         return count
 
-    if not connection.run(work) and not wants_json():
-        print_sentence(f"No request to {twin_id} waits for an answer of this identity.")
+    if not connection.run(work):
+        narrate(sentence(f"No request to {twin_id} waits for an answer of this identity."))
 
 
 def _request_text(request: Command, full: bool) -> str:
@@ -186,31 +174,30 @@ def answer(
     error: str | None,
     dry_run: bool,
     connection: Connection,
-) -> None:
+) -> Answer:
     """Answers a request as a device: it is done, with a VALUE if it has a result, or it failed."""
     build = partial(operations.answer_command, twin_id, name, number, error=error)
     build(read_value(result))  # finds mistakes before any node is asked
 
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
-        value = await Fitter(ledger, twin_id).value(Slot.RESPONSE, name, result)
+        value = (await ledger.twins.parse(twin_id, {name: result}, slot=Slot.RESPONSE))[name]
         return await submit_or_simulate(ledger, [build(value)], dry_run=dry_run)
 
-    print_result(connection.run(send), [])
+    return write_answer(connection.run(send))
 
 
-def print_requests(twin: Twin, full: bool) -> None:
-    """Prints the table of a twin's newest requests."""
+def requests_table(twin: Twin, full: bool) -> str:
+    """Returns the table of a twin's newest requests."""
     rows = [
         (
-            each.number,
-            each.name,
-            None if each.value is None else value_text(each.value, full=full),
-            each.sender,
-            each.device,
-            time_text(each.deadline_us),
-            _answer_text(each, full) if each.answered else "none",
+            request.number,
+            request.name,
+            None if request.value is None else value_text(request.value, full=full),
+            request.sender,
+            request.device,
+            time_text(request.deadline_us),
+            _answer_text(request, full) if request.answered else "none",
         )
-        for each in twin.commands
+        for request in twin.commands
     ]
-    click.echo()
-    print_table(("REQUEST", "COMMAND", "VALUE", "FROM", "FOR", "DEADLINE", "ANSWER"), rows)
+    return table_text(("REQUEST", "COMMAND", "VALUE", "FROM", "FOR", "DEADLINE", "ANSWER"), rows)

@@ -2,7 +2,7 @@
 
 import os
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import count
 from pathlib import Path
@@ -13,13 +13,14 @@ import click
 from twinledger.cli.mirror.options import Files, mirror_options
 from twinledger.cli.mirror.proving import has_mirror
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer, is_for_people, narrate
 from twinledger.cli.shell.arguments import time_of
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
-from twinledger.cli.shell.output import confirm, print_json, wants_json
-from twinledger.cli.shell.proving import print_condition, save_proof
+from twinledger.cli.shell.output import confirm
+from twinledger.cli.shell.proving import condition_lines, save_proof
 from twinledger.client import Proof, Question
 from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.catalogue.steps import Step
@@ -134,7 +135,7 @@ def evidence(
     dry_run: bool,
     connection: Connection,
     files: Files,
-) -> None:
+) -> Answer:
     """Writes one file with a twin's values, alarms, work orders and owners, for a dispute.
 
     With --alarm the file answers one question: who had the twin while the alarm's condition held.
@@ -145,7 +146,7 @@ def evidence(
 
     It reads the database of your member's mirror with your identity's rights.
     """
-    if wants_json() and not (yes or dry_run):
+    if not (yes or dry_run or is_for_people()):
         raise click.UsageError("it cannot ask with --json; add --yes or --dry-run")
     if values and not split_names(values):
         raise click.UsageError("--values names nothing; leave it out to get all values")
@@ -154,18 +155,14 @@ def evidence(
     names = split_names(values), with_parts, split_names(relationships)
     request = CaseRequest(twin_id, from_us, to_us, *names, kilobytes, alarm or "")
     case = _assemble(request, connection, files)
-    if not wants_json():
-        _print_disclosure(case)
+    narrate(_disclosure_lines(case))
     if not (yes or dry_run):
         confirm("Whoever gets the file can read all this. Save it?", "saved")
     path = None if dry_run else _save(case, out)
-    if wants_json():
-        saved = {"file": path and str(path), "bytes": len(case.proof.raw)}
-        print_json(case.proof.proven.as_json() | to_json(case.notes) | saved)
-    elif path is None:
-        click.echo("Nothing was saved.")
-    else:
-        _print_next_steps(path, connection)
+    saved = {"file": path and str(path), "bytes": len(case.proof.raw)}
+    record = case.proof.proven.as_json() | to_json(case.notes) | saved
+    lines = "Nothing was saved." if path is None else _next_steps(path, connection)
+    return Answer(record, lines, is_bare=True)
 
 
 def _assemble(request: CaseRequest, connection: Connection, files: Files) -> Case:
@@ -216,7 +213,7 @@ def _time_parameter(time_us: int | None) -> str:
         return str(time_us)
 
 
-def _print_disclosure(case: Case) -> None:
+def _disclosure_lines(case: Case) -> Iterator[str]:
     sections = {
         "Its reader will first see:": case.proof.proven.claim.summary[:1],
         f"This file of {len(case.proof.raw):,} bytes discloses:": case.notes.discloses,
@@ -225,10 +222,10 @@ def _print_disclosure(case: Case) -> None:
     }
     for heading, sentences in sections.items():
         if sentences:
-            click.echo("\n  ".join([heading, *sentences]) + "\n")
+            yield "\n  ".join([heading, *sentences]) + "\n"
     if case.proof.proven.claim.facts.get("clauses"):
-        click.echo("To show who had the twin during an alarm, and how long, use --alarm NAME.\n")
-    print_condition(case.proof)
+        yield "To show who had the twin during an alarm, and how long, use --alarm NAME.\n"
+    yield from condition_lines(case.proof)
 
 
 def _save(case: Case, out: Path | None) -> Path:
@@ -237,19 +234,19 @@ def _save(case: Case, out: Path | None) -> Path:
         return out
     stem = re.sub(r"[^\w.-]|^[.-]", "_", case.file_stem[-_STEM_LENGTH_MAX:])
     stem = platform.file_name(stem)
-    paths = (Path(f"{stem}-{each}.proof" if each > 1 else f"{stem}.proof") for each in count(1))
-    path = next(each for each in paths if not os.path.lexists(each))
+    paths = (Path(f"{stem}-{n}.proof" if n > 1 else f"{stem}.proof") for n in count(1))
+    path = next(candidate for candidate in paths if not os.path.lexists(candidate))
     write_new_file(path, case.proof.raw, private=case.proof.proven.is_private)
     return path
 
 
-def _print_next_steps(path: Path, connection: Connection) -> None:
+def _next_steps(path: Path, connection: Connection) -> Iterator[str]:
     # The chain id is that of the user's profile. A proof must never vouch for its own.
     chain_id = connection.target.trusted.chain_id.hex()
-    click.echo(f"Saved {path}.")
-    click.echo(
+    yield f"Saved {path}."
+    yield (
         "The recipient drops it on verifier.html, a page that every mirror serves and that works"
         " offline. They should get the page and the chain id from somebody other than you."
     )
     check = next_command(Step.VERIFY, proof_file=path, chain_id=chain_id)
-    click.echo(f"Or check it with: {check}")
+    yield f"Or check it with: {check}"

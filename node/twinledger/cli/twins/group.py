@@ -86,7 +86,7 @@ COMMANDS: Final = {
         "Retires a twin: it stays readable for ever, but its properties can no longer change.",
     ),
     "samples": LazyCommand(
-        "twins.samples:print_samples",
+        "twins.samples:list_samples",
         "Prints the samples of a series as CSV, in the order in which they were recorded.",
     ),
     "set": LazyCommand(

@@ -12,11 +12,12 @@ import click
 from twinledger.cli.mirror.options import Files, files_options, with_variables
 from twinledger.cli.mirror.proving import prove_at_any_age
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import time_text
-from twinledger.cli.shell.proving import deliver_proof, proof_options, write_proof
+from twinledger.cli.shell.proving import proof_answer, proof_options, prove_to_file, save_proof
 from twinledger.cli.twins.reading import at_option
 from twinledger.cli.twins.totals import hour_of
 from twinledger.client import (
@@ -120,7 +121,7 @@ def prove(
     files: Files,
     series: str | None,
     **period: Any,
-) -> None:
+) -> Answer:
     """Writes a file that proves to anyone what the ledger says about a twin.
 
     By default it proves the whole twin, as of the newest block that enough members have signed. The
@@ -138,10 +139,8 @@ def prove(
     height = _height_at(at, path, connection) if isinstance(at, Timestamp) else at
     if series is not None or any(each is not None for each in period.values()):
         question = _of_series(twin_id, series, **period)
-        write_proof(
-            replace(question, fields=question.fields | {"height": height}), head, out, connection
-        )
-        return
+        question = replace(question, fields=question.fields | {"height": height})
+        return prove_to_file(question, head, out, connection)
     if silent:
         question = proofs.silence(twin_id, *silent)
     elif absent:
@@ -158,7 +157,8 @@ def prove(
         question = proofs.twin(twin_id, at=height)
     trusted = None if head is None else TrustedHead.load(head)
     proof = prove_at_any_age(question, _answer, trusted, connection, files)
-    deliver_proof(proof, head, out, connection, _warn_of_older_block(path, proof, at))
+    save_proof(proof, out)
+    return proof_answer(proof, head, out, connection, _warn_of_older_block(path, proof, at))
 
 
 def _of_series(

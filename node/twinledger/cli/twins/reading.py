@@ -1,32 +1,33 @@
 """The `twinledger twin` commands that read twins."""
 
-from collections.abc import AsyncGenerator, Collection, Mapping
+from collections.abc import AsyncGenerator, Collection, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import fields
-from typing import TYPE_CHECKING, Any
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
 from twinledger.cli.content.rendering import private_value_text, problem_warnings
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import (
+    Answer,
+    for_people,
+    show,
+)
 from twinledger.cli.shell.arguments import moment_of
 from twinledger.cli.shell.completion import complete_twin_id, twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import full_option
 from twinledger.cli.shell.output import (
-    print_fields,
-    print_json,
-    print_json_line,
-    print_sentence,
-    print_table,
-    print_warnings,
+    fields_text,
+    sentence,
+    table_text,
     time_text,
-    wants_json,
-    warnings_json,
+    warning_lines,
 )
 from twinledger.cli.shell.rendering import differences_text, operations_text, value_text
-from twinledger.cli.twins.model_values import units_of
 from twinledger.client import (
     Cursor,
     Direction,
@@ -34,7 +35,9 @@ from twinledger.client import (
     Origin,
     Section,
     Timestamp,
+    Trace,
     Twin,
+    TwinDiff,
     TwinSummary,
     TwinUpdate,
 )
@@ -52,6 +55,8 @@ if TYPE_CHECKING:
     from twinledger.cli.twins import devices
 else:
     devices = deferred("twinledger.cli.twins.devices")
+
+_SERIES_MARKS: Final = {Code.SERIES_IS_PRIVATE: "(private)", Code.SERIES_ERASED: "(erased)"}
 
 at_option = click.option(
     "--at",
@@ -81,24 +86,20 @@ twinledger twin get pump-7 --at 2027-03-01T08:00Z --device-time --devnet D
 @connection_options
 def get(
     twin_id: str, at: int | Timestamp | None, device_time: bool, full: bool, connection: Connection
-) -> None:
+) -> Answer:
     """Shows a twin: its properties, where each value came from, its relationships and series."""
 
-    async def work(ledger: Ledger) -> tuple[Twin, dict[str, str], set[str]]:
+    async def work(ledger: Ledger) -> Answer:
         twin = await ledger.twins.get(twin_id, at=at, device_time=device_time)
-        if wants_json():
-            return twin, {}, set()
-        retired = await _retired_targets(ledger, twin) if at is None else set()
-        return twin, await units_of(ledger, twin), retired
+        retired = set[str]()
+        if at is None:
+            retired = await for_people(partial(_retired_targets, ledger, twin), retired)
+        units = await for_people(partial(ledger.twins.units, twin), dict[str, str]())
+        suffixes = {path: f" {unit}" for path, unit in units.items()}
+        lines = _twin_lines(twin, suffixes, retired, full=full, by_device_time=device_time)
+        return Answer(twin, lines, remarks=_twin_remarks(twin), is_bare=True)
 
-    twin, units, retired = connection.run(work)
-    if wants_json():
-        print_json(twin)
-    else:
-        _print_twin(twin, units, retired, full)
-        if device_time:
-            click.echo(f"\nBy the devices' time, from the updates up to version {twin.version}.")
-        _note_partial(twin)
+    return connection.run(work)
 
 
 @exampled_command(
@@ -120,7 +121,7 @@ def diff(
     device_time: bool,
     full: bool,
     connection: Connection,
-) -> None:
+) -> Answer:
     """Shows how a twin changed from A to B, by default to now.
 
     Each is a block number (height), or a time such as 2027-03-01T08:00Z or now-2h.
@@ -128,15 +129,16 @@ def diff(
     result = connection.run(
         lambda ledger: ledger.twins.diff(twin_id, before, after, device_time=device_time)
     )
-    if wants_json():
-        print_json(result)
-        return
-    states = (result.before, result.after)
-    if not device_time:  # by the devices' time a state is not that of one version
-        print_sentence("{} from {} to {}".format(twin_id, *map(_state_text, states)))
-    opened = [each for state in states if state for each in state.opened]
-    click.echo(differences_text(result.differences, full=full, opened=opened))
-    _note_partial(*states)
+    lines = _diff_lines(result, full=full, by_device_time=device_time)
+    return Answer(result, lines, remarks=_partial_note(result.before, result.after), is_bare=True)
+
+
+def _diff_lines(result: TwinDiff, *, full: bool, by_device_time: bool) -> Iterator[str]:
+    before, after = result.before, result.after
+    if not by_device_time:  # by the devices' time a state is not that of one version
+        yield sentence(f"{result.twin_id} from {_state_text(before)} to {_state_text(after)}")
+    opened = [content for state in (before, after) if state for content in state.opened]
+    yield differences_text(result.differences, full=full, opened=opened)
 
 
 def _state_text(twin: Twin | None) -> str:
@@ -145,20 +147,28 @@ def _state_text(twin: Twin | None) -> str:
     return f"version {twin.version} (height {twin.height})"
 
 
-def _note_partial(*twins: Twin | None) -> None:
+def _partial_note(*twins: Twin | None) -> Iterator[str]:
     if any(twin and twin.partial for twin in twins):
-        click.echo("Parts that this identity may not read are left out.", err=True)
+        yield "Parts that this identity may not read are left out."
 
 
 async def _retired_targets(ledger: Ledger, twin: Twin) -> set[str]:
     if not twin.relationships:
         return set()
     near = await ledger.twins.trace(twin.id, Direction.DOWNSTREAM, max_depth=1)
-    return {each.id for each in near.twins if each.retired}
+    return {target.id for target in near.twins if target.retired}
 
 
-def _print_twin(twin: Twin, units: dict[str, str], retired: set[str], full: bool) -> None:
-    print_fields(
+def _twin_lines(
+    twin: Twin,
+    units: Mapping[str, str],
+    retired: Collection[str],
+    *,
+    full: bool,
+    by_device_time: bool,
+) -> Iterator[str]:
+    """Yields a twin's fields and a table for each kind of its parts. `units` follow the values."""
+    yield fields_text(
         [
             ("twin", twin.id),
             *([("id", twin.id)] if twin.name != twin.id else []),
@@ -171,77 +181,86 @@ def _print_twin(twin: Twin, units: dict[str, str], retired: set[str], full: bool
             ("at height", twin.height),
         ]
     )
-    _print_properties(twin, units, full)
+    if properties := _properties_table(twin, units, full):
+        yield f"\n{properties}"
     if twin.relationships:
-        click.echo()
-        _print_relationships(twin, retired, units, full)
+        yield f"\n{_relationships_table(twin, retired, units, full)}"
     if twin.series:
-        click.echo()
-        print_table(
-            ("SERIES", "SAMPLES", "EARLIEST", "LATEST", "LATEST VALUE"),
-            [
-                (
-                    each.name,
-                    each.count,
-                    time_text(each.earliest_us),
-                    time_text(each.latest_us),
-                    value_text(each.value, full=full) + units.get(each.name, ""),
-                )
-                for each in twin.series
-            ],
-        )
+        yield f"\n{_series_table(twin, units, full)}"
     if twin.private_series:
-        _print_private_series(twin, units, full)
+        yield f"\n{_private_series_table(twin, units, full)}"
     if twin.commands:
-        devices.print_requests(twin, full)
-    if count := sum(each.reference.is_file for each in twin.contents if not each.erased):
-        click.echo(f"\nIt has {plural(count, 'file')}: {next_command(Step.LIST_FILES)}")
-    print_warnings(problem_warnings(twin.opened))
+        yield f"\n{devices.requests_table(twin, full)}"
+    if count := sum(content.reference.is_file for content in twin.contents if not content.erased):
+        yield f"\nIt has {plural(count, 'file')}: {next_command(Step.LIST_FILES)}"
+    if by_device_time:
+        yield f"\nBy the devices' time, from the updates up to version {twin.version}."
 
 
-def _print_private_series(twin: Twin, units: Mapping[str, str], full: bool) -> None:
-    marks = {Code.SERIES_IS_PRIVATE: "(private)", Code.SERIES_ERASED: "(erased)"}
-    rows = []
-    for record, it in zip(twin.private_series, twin.private_latest, strict=True):
-        text = value_text(it.value, full=full) + units.get(it.name, "")
-        if it.time_us is None:
-            text = marks.get(it.error.code, "(unknown)") if it.error else "(no sample)"
-        text += " (with gaps)" if it.gaps else ""
-        readers = ", ".join(record.latest.standing_readers)
-        readers += " (until the sale)" if readers and record.current is None else ""
-        kept = retention_text(retentions_of(record.bindings), phrases.time_text) or None
-        rows.append((it.name, time_text(it.time_us), text, readers or None, kept))
-    click.echo()
-    print_table(("SERIES", "LATEST", "LATEST VALUE", "PRIVATE FOR", "KEPT"), rows)
-    errors = {
-        it.error.summary for it in twin.private_latest if it.error and it.error.code not in marks
-    }
-    print_warnings([f"A latest value is unknown. {each}" for each in sorted(errors)])
+def _twin_remarks(twin: Twin) -> Iterator[str]:
+    """Yields why values are missing. JSON has that beside each value."""
+    errors = [latest.error for latest in twin.private_latest if latest.error]
+    summaries = sorted({error.summary for error in errors if error.code not in _SERIES_MARKS})
+    yield from warning_lines(f"A latest value is unknown. {summary}" for summary in summaries)
+    yield from warning_lines(problem_warnings(twin.opened))
+    yield from _partial_note(twin)
 
 
-def _print_relationships(
-    twin: Twin, retired: Collection[str], units: Mapping[str, str], full: bool
-) -> None:
-    width, rows = 3 if any(each.properties for each in twin.relationships) else 2, []
-    for each in twin.relationships:
-        values = ", ".join(
-            f"{printable(key)}={value_text(value, full=full)}{units.get(f'{each.name}/{key}', '')}"
-            for key, value in each.properties.items()
+def _series_table(twin: Twin, units: Mapping[str, str], full: bool) -> str:
+    rows = [
+        (
+            series.name,
+            series.count,
+            time_text(series.earliest_us),
+            time_text(series.latest_us),
+            value_text(series.value, full=full) + units.get(series.name, ""),
         )
-        target = each.target_id + (" (retired)" if each.target_id in retired else "")
-        rows.append((each.name, target, values or None)[:width])
-    print_table(("RELATIONSHIP", "TARGET", "PROPERTIES")[:width], rows)
-
-
-def _print_properties(twin: Twin, units: dict[str, str], full: bool) -> None:
-    """Prints public and private properties in one table; readers only if there is a private one."""
-    entries: list[tuple[str, str, str, Origin, str]] = [
-        (each.section.value, each.path, value_text(each.value, full=full) + unit, each.origin, "")
-        for each in twin.properties
-        for unit in [units.get(each.path, "")]
+        for series in twin.series
     ]
-    opened = {each.path: each for each in twin.opened}
-    private = [each for each in twin.contents if not each.reference.is_file]
+    return table_text(("SERIES", "SAMPLES", "EARLIEST", "LATEST", "LATEST VALUE"), rows)
+
+
+def _private_series_table(twin: Twin, units: Mapping[str, str], full: bool) -> str:
+    rows = []
+    for record, latest in zip(twin.private_series, twin.private_latest, strict=True):
+        if latest.time_us is not None:
+            text = value_text(latest.value, full=full) + units.get(latest.name, "")
+        elif latest.error:
+            text = _SERIES_MARKS.get(latest.error.code, "(unknown)")
+        else:
+            text = "(no sample)"
+        if latest.gaps:
+            text += " (with gaps)"
+        readers = ", ".join(record.latest.standing_readers)
+        if readers and record.current is None:
+            readers += " (until the sale)"
+        kept = retention_text(retentions_of(record.bindings), phrases.time_text)
+        rows.append((latest.name, time_text(latest.time_us), text, readers or None, kept or None))
+    return table_text(("SERIES", "LATEST", "LATEST VALUE", "PRIVATE FOR", "KEPT"), rows)
+
+
+def _relationships_table(
+    twin: Twin, retired: Collection[str], units: Mapping[str, str], full: bool
+) -> str:
+    width, rows = 3 if any(link.properties for link in twin.relationships) else 2, []
+    for link in twin.relationships:
+        values = ", ".join(
+            f"{printable(key)}={value_text(value, full=full)}{units.get(f'{link.name}/{key}', '')}"
+            for key, value in link.properties.items()
+        )
+        target = link.target_id + (" (retired)" if link.target_id in retired else "")
+        rows.append((link.name, target, values or None)[:width])
+    return table_text(("RELATIONSHIP", "TARGET", "PROPERTIES")[:width], rows)
+
+
+def _properties_table(twin: Twin, units: Mapping[str, str], full: bool) -> str:
+    """Returns one table of public and private properties; an empty text if there are none."""
+    entries: list[tuple[str, str, str, Origin, str]] = []
+    for public in twin.properties:
+        text = value_text(public.value, full=full) + units.get(public.path, "")
+        entries.append((public.section.value, public.path, text, public.origin, ""))
+    opened = {content.path: content for content in twin.opened}
+    private = [content for content in twin.contents if not content.reference.is_file]
     for content in private:
         section, _, path = content.path.partition("/")
         if content.erasure and content.erased:
@@ -250,7 +269,7 @@ def _print_properties(twin: Twin, units: dict[str, str], full: bool) -> None:
             text = private_value_text(opened.get(content.path), full=full, unit=units.get(path, ""))
             entries.append((section, path, text, content.origin, ", ".join(content.readers)))
     if not entries:
-        return
+        return ""
     if private:
         entries.sort(key=lambda entry: (entry[0] != Section.REPORTED.value, entry[1]))
     columns = ("PROPERTY", "SIDE", "VALUE", "BY", "OBSERVED", "BLOCK TIME", "PRIVATE FOR")
@@ -266,9 +285,8 @@ def _print_properties(twin: Twin, units: dict[str, str], full: bool) -> None:
         )
         for section, path, text, origin, readers in entries
     ]
-    width = len(columns) - (not private)
-    click.echo()
-    print_table(columns[:width], [row[:width] for row in rows])
+    width = len(columns) if private else len(columns) - 1
+    return table_text(columns[:width], [row[:width] for row in rows])
 
 
 @exampled_command("list", example="twinledger twin list --prefix pump- --devnet D")
@@ -283,44 +301,47 @@ def _print_properties(twin: Twin, units: dict[str, str], full: bool) -> None:
 @click.option("--active", is_flag=True, help="Leave retired twins out.")
 @click.option(
     "--show",
+    "column",
     metavar="PATH",
     help="Add a column with this reported property, also a private one that you may read.",
 )
 @connection_options
-def list_twins(active: bool, show: str | None, connection: Connection, **filters: Any) -> None:
+def list_twins(active: bool, column: str | None, connection: Connection, **filters: Any) -> Answer:
     """Lists twins in the order of their ids."""
-    path = None if show is None else escape_path(show)
+    path = None if column is None else escape_path(column)
 
     async def rows(ledger: Ledger) -> AsyncGenerator[tuple[TwinSummary, list[Any]]]:
         listing = ledger.twins.summaries if path is None else ledger.twins.list
         async with aclosing(listing(only_active=active, **filters)) as twins:
             async for twin in twins:
-                summary = TwinSummary(*(getattr(twin, each.name) for each in fields(TwinSummary)))
+                summary = TwinSummary(*(getattr(twin, part.name) for part in fields(TwinSummary)))
                 yield summary, [twin.reported.get(path or "")] if isinstance(twin, Twin) else []
 
     twins = connection.collect(rows)
-    if wants_json():
-        entries = [
-            record_to_json(twin, without=("height",), **name_entry(twin.id))
-            | {"value": value_to_json(each) for each in values}  # noqa: B035 - one at most
-            for twin, values in twins
-        ]
-        print_json({"twins": entries, **warnings_json([])})
-        return
-    print_table(
-        ("TWIN", "OWNER", "VERSION", "STATE", "MODEL", *([] if show is None else [show])),
-        [
-            (
-                twin.id,
-                twin.owner,
-                twin.version,
-                "retired" if twin.retired else "-",
-                twin.model,
-                *("-" if it is None else value_text(it, full=True) for it in values),
-            )
-            for twin, values in twins
-        ],
-    )
+    return Answer({"twins": [_list_json(*row) for row in twins]}, _list_lines(twins, column))
+
+
+def _list_json(twin: TwinSummary, values: Sequence[Any]) -> dict[str, Any]:
+    entry = record_to_json(twin, without=("height",), **name_entry(twin.id))
+    return entry | {"value": value_to_json(values[0])} if values else entry
+
+
+def _list_lines(
+    twins: Sequence[tuple[TwinSummary, list[Any]]], column: str | None
+) -> Iterator[str]:
+    columns = ("TWIN", "OWNER", "VERSION", "STATE", "MODEL", *([] if column is None else [column]))
+    rows = [
+        (
+            twin.id,
+            twin.owner,
+            twin.version,
+            "retired" if twin.retired else "-",
+            twin.model,
+            *("-" if value is None else value_text(value, full=True) for value in values),
+        )
+        for twin, values in twins
+    ]
+    yield table_text(columns, rows)
 
 
 @exampled_command(example="twinledger twin history pump-7 --devnet D")
@@ -333,18 +354,18 @@ def list_twins(active: bool, show: str | None, connection: Connection, **filters
 )
 @full_option
 @connection_options
-def history(twin_id: str, after_version: int, full: bool, connection: Connection) -> None:
+def history(twin_id: str, after_version: int, full: bool, connection: Connection) -> Answer:
     """Shows every update of a twin, oldest first, with its authors and times."""
     updates = connection.collect(
         lambda ledger: ledger.twins.history(twin_id, after_version=after_version)
     )
-    if wants_json():
-        print_json({"twin": twin_id, "updates": updates})
-        return
-    print_table(
-        ("VERSION", "POSITION", "BLOCK TIME", "OBSERVED", "BY", "OPERATION"),
-        [_row(update, full) for update in updates],
-    )
+    record = {"twin": twin_id, "updates": updates}
+    return Answer(record, _history_lines(updates, full), is_bare=True)
+
+
+def _history_lines(updates: Sequence[TwinUpdate], full: bool) -> Iterator[str]:
+    columns = ("VERSION", "POSITION", "BLOCK TIME", "OBSERVED", "BY", "OPERATION")
+    yield table_text(columns, [_row(update, full) for update in updates])
 
 
 def _row(update: TwinUpdate, full: bool) -> tuple[Any, ...]:
@@ -395,7 +416,7 @@ def _summary(update: TwinUpdate, full: bool) -> str:
 @connection_options
 def trace(
     twin_id: str, direction: str, depth: int, names: tuple[str, ...], connection: Connection
-) -> None:
+) -> Answer:
     """Follows a twin's relationships and shows the twins reached, nearest first.
 
     Each is proven, and there are at most 1,000. For more, and for impact, paths, cycles and parts
@@ -406,17 +427,17 @@ def trace(
             twin_id, Direction(direction), max_depth=depth, names=names
         )
     )
-    if wants_json():
-        print_json(result)
-        return
+    remarks = []
+    if result.truncated:
+        remarks.append("... and maybe more: beyond --depth or 1,000 twins, or not certified yet")
+    return Answer(result, _trace_lines(result), remarks=remarks, is_bare=True)
+
+
+def _trace_lines(result: Trace) -> Iterator[str]:
     for twin in result.twins:
         model = f"  ({twin.model})" if twin.model else ""
-        name = printable(twin.name)
-        click.echo("  " * twin.depth + name + model + ("  retired" if twin.retired else ""))
-    if result.truncated:
-        click.echo(
-            "... and maybe more: beyond --depth or 1,000 twins, or not certified yet", err=True
-        )
+        state = "  retired" if twin.retired else ""
+        yield "  " * twin.depth + printable(twin.name) + model + state
 
 
 @exampled_command(
@@ -454,7 +475,7 @@ def watch(
         count = 0
         async with aclosing(ledger.watch(*twin_ids, prefix=prefix, after=cursor)) as updates:
             async for update in updates:
-                _print_update(update, full)
+                show(Answer(update, _update_lines(update, full), is_bare=True), one_line=True)
                 count += 1
                 if count == limit:
                     return
@@ -462,14 +483,10 @@ def watch(
     connection.run(work)
 
 
-def _print_update(update: TwinUpdate, full: bool) -> None:
-    if wants_json():
-        print_json_line(update)
-        return
-    authors = _authors(update)
+def _update_lines(update: TwinUpdate, full: bool) -> Iterator[str]:
     summary = _summary(update, full)
     name = printable(update.twin_name)
     version = "private" if update.is_private else f"v{update.version}"
-    if kinds := sorted({gap.kind for each in update.gaps.values() for gap in each}):
+    if kinds := sorted({gap.kind for gaps in update.gaps.values() for gap in gaps}):
         summary += printable(f" ({' and '.join(kinds)}: {', '.join(map(path_name, update.gaps))})")
-    click.echo(f"{update.cursor}  {name}  {version}  {authors}  {summary}")
+    yield f"{update.cursor}  {name}  {version}  {_authors(update)}  {summary}"

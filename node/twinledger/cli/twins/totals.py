@@ -1,25 +1,20 @@
 """`twinledger twin totals`: the count, minimum, maximum, sum and mean of a series."""
 
+from collections.abc import Callable, Iterator
 from datetime import UTC, tzinfo
 from functools import partial
 from pathlib import Path
 
 import click
 
+from twinledger.cli.shell.answers import Answer, for_people, narrate
 from twinledger.cli.shell.arguments import escaping, time_of
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE, partial_option
-from twinledger.cli.shell.output import (
-    print_fields,
-    print_json,
-    print_sentence,
-    print_table,
-    wants_json,
-    warnings_json,
-)
-from twinledger.cli.shell.proving import write_proof
+from twinledger.cli.shell.output import fields_text, sentence, table_text
+from twinledger.cli.shell.proving import prove_to_file
 from twinledger.client import Ledger, Totals, proofs
 from twinledger.core.inputs.steps import check_hours, hour_bound
 from twinledger.core.inputs.zones import local_text, zone_name, zone_named
@@ -104,7 +99,7 @@ def totals(
     out: Path | None,
     is_partial: bool,
     connection: Connection,
-) -> None:
+) -> Answer:
     """Shows the count, minimum, maximum, sum and mean of a series over whole hours.
 
     Samples count by their own times, as they are after any corrections, whose number is shown.
@@ -119,7 +114,7 @@ def totals(
     check_hours(from_us, to_us, zone or UTC)
     time_text = hour_text if zone is None else partial(local_text, zone=zone)
 
-    async def work(ledger: Ledger) -> list[Totals]:
+    async def work(ledger: Ledger) -> tuple[list[Totals], list[str]]:
         query, twins = (twin_id, series, from_us, to_us), ledger.twins
         if every and zone:
             tz = zone_name(zone)
@@ -129,28 +124,45 @@ def totals(
             rows = [row async for row in twins.hourly_totals(*query, partial=is_partial)]
         else:
             rows = [await twins.totals(*query, partial=is_partial)]
-        if not wants_json() and not any(row.count for row in rows):
-            await explain_emptiness(ledger, twin_id, series)
-        return rows
+        is_empty = not any(row.count for row in rows)
+        return rows, await emptiness_lines(ledger, twin_id, series) if is_empty else []
 
-    rows = connection.run(work)  # also before a proof: a misspelt name would have a valid one
+    rows, remarks = connection.run(work)  # also for a proof: a misspelt name would have a valid one
     if out is not None:
+        narrate(remarks, err=True)
         question = proofs.totals(twin_id, series, from_us, to_us, hourly=hourly)
-        write_proof(question, None, out, connection)
-    elif wants_json():
-        print_json({"twin": twin_id, "series": series, "totals": rows, **warnings_json([])})
+        return prove_to_file(question, None, out, connection)
+    if every or hourly:
+        lines = _table_lines(rows, ("FROM", "TO") if every else ("HOUR",), time_text)
     else:
-        labels, figures = _figures(rows)
-        bounds = [(time_text(row.from_us), time_text(row.to_us)) for row in rows]
-        if every or hourly:
-            times = ("FROM", "TO") if every else ("HOUR",)
-            lines = [(*at[: len(times)], *it) for at, it in zip(bounds, figures, strict=True)]
-            print_table((*times, *map(str.upper, labels)), lines)
-        else:
-            fields = zip(("from", "to", *labels), (*bounds[0], *figures[0]), strict=True)
-            print_fields([("twin", twin_id), ("series", series), *fields])
-        for gap in merged(gap for row in rows for gap in row.gaps if gap.kind in ABSENCES):
-            print_sentence(gap.sentence)
+        lines = _summary_lines(twin_id, series, rows[0], time_text)
+    return Answer({"twin": twin_id, "series": series, "totals": rows}, lines, remarks=remarks)
+
+
+def _table_lines(
+    rows: list[Totals], time_columns: tuple[str, ...], time_text: Callable[[int], str]
+) -> Iterator[str]:
+    labels, figures = _figures(rows)
+    times = [[time_text(row.from_us), time_text(row.to_us)][: len(time_columns)] for row in rows]
+    cells = [[*period, *numbers] for period, numbers in zip(times, figures, strict=True)]
+    yield table_text((*time_columns, *map(str.upper, labels)), cells)
+    yield from _gap_lines(rows)
+
+
+def _summary_lines(
+    twin_id: str, series: str, row: Totals, time_text: Callable[[int], str]
+) -> Iterator[str]:
+    labels, (figures,) = _figures([row])
+    period = [("from", time_text(row.from_us)), ("to", time_text(row.to_us))]
+    yield fields_text(
+        [("twin", twin_id), ("series", series), *period, *zip(labels, figures, strict=True)]
+    )
+    yield from _gap_lines([row])
+
+
+def _gap_lines(rows: list[Totals]) -> Iterator[str]:
+    for gap in merged(gap for row in rows for gap in row.gaps if gap.kind in ABSENCES):
+        yield sentence(gap.sentence)
 
 
 def _figures(rows: list[Totals]) -> tuple[list[str], list[list[object]]]:
@@ -169,11 +181,11 @@ def _figures(rows: list[Totals]) -> tuple[list[str], list[list[object]]]:
     return labels, cells
 
 
-async def explain_emptiness(ledger: Ledger, twin_id: str, series: str) -> None:
-    """Says where the samples lie, if a range has none."""
-    for each in (await ledger.twins.get(twin_id)).series:
-        if each.name == escape_path(series):
-            first, last = hour_text(each.earliest_us), hour_text(each.latest_us)
-            print_sentence(
-                f"The samples of {series} lie in the hours from {first} to {last}.", err=True
-            )
+async def emptiness_lines(ledger: Ledger, twin_id: str, series: str) -> list[str]:
+    """Returns where the samples lie, for people who asked for a range that has none."""
+    twin = await for_people(lambda: ledger.twins.get(twin_id), None)
+    for record in twin.series if twin else ():
+        if record.name == escape_path(series):
+            first, last = hour_text(record.earliest_us), hour_text(record.latest_us)
+            return [sentence(f"The samples of {series} lie in the hours from {first} to {last}.")]
+    return []

@@ -1,15 +1,15 @@
 """The `twinledger twin` commands that change twins. Each submits one transaction."""
 
 import functools
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from twinledger import client
 from twinledger.cli.content.arguments import holder_options, private_arguments, require_public
 from twinledger.cli.content.rendering import reader_lines
+from twinledger.cli.shell.answers import Answer, narrate
 from twinledger.cli.shell.arguments import (
     amounts,
     assignments,
@@ -18,41 +18,39 @@ from twinledger.cli.shell.arguments import (
     time_of,
     unless_assignment,
 )
-from twinledger.cli.shell.asking.options import refuse_to_ask
+from twinledger.cli.shell.asking.options import ask, asking_terms, refuse_to_ask
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.consent import public_option
-from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
+from twinledger.cli.shell.dry_runs import dry_run_option, submit_or_simulate, write_answer
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.failures import report_json
 from twinledger.cli.shell.options import expected_version_option
-from twinledger.cli.shell.output import print_warnings, wants_json
-from twinledger.cli.shell.rendering import fleet_note, read_warnings
+from twinledger.cli.shell.output import warning_lines
 from twinledger.cli.shell.sending import Sending
-from twinledger.cli.twins.model_values import Fitter, Values
 from twinledger.client import (
+    Code,
     Ledger,
     LedgerError,
     Operation,
+    PropertyValue,
     Simulation,
-    Subject,
+    Slot,
     TransactionReceipt,
     operations,
 )
-from twinledger.client.internal import writing
-from twinledger.client.internal.writing import consenting, planner_of, writer_of
-from twinledger.core.inputs.findings import Finding, Weight
-from twinledger.core.inputs.fitting import Slot
 from twinledger.core.inputs.values import read_sample
 from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import suppress_codes
 from twinledger.core.ledger.escapes import escape_path, escape_twin_id, twin_name
-from twinledger.core.ledger.json_form import to_json
-from twinledger.core.ledger.names import Section, member_of
+from twinledger.core.ledger.names import Section
+from twinledger.system.consent import consenting
 
 if TYPE_CHECKING:
     from twinledger.cli.twins import public_page
 else:
     public_page = deferred("twinledger.cli.twins.public_page")
+
+type _Values = dict[str, PropertyValue]
 
 NEGATIVE_VALUES: Final = {"ignore_unknown_options": True}
 _VALUED: Final = ("values", "desired")
@@ -84,27 +82,17 @@ _OBSERVED = click.option(
 def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
     """Turns a function that returns an operation into a command that submits it.
 
-    The command gains `--dry-run` and `writing_options`, and prints the receipt.
+    The command gains `--dry-run` and `writing_options`, and answers with the receipt.
     """
 
     @dry_run_option
     @writing_options
     @functools.wraps(build)
-    def submit(*, dry_run: bool, connection: Connection, **arguments: Any) -> None:
-        operation = build(**arguments)
-        warnings, notes = read_warnings([operation]), list[str]()
-
-        async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
-            warnings.extend(await _unknown_member_warnings(ledger, operation))
-            if name := operation.put_fleet_rule.model:
-                names = await planner_of(ledger).resolver.names([name])
-                notes[:] = [fleet_note(names.resolve(name, any_version=True))]
-            return await submit_or_simulate(ledger, [operation], dry_run=dry_run)
-
-        result = connection.run(send)
-        if dry_run:  # it prints findings only
-            warnings += [Finding("FLEET_SCOPE", each, Weight.NOTE) for each in notes]
-        print_result(result, warnings, notes=notes)
+    def submit(*, dry_run: bool, connection: Connection, **arguments: Any) -> Answer:
+        changes = [build(**arguments)]
+        return write_answer(
+            connection.run(lambda ledger: submit_or_simulate(ledger, changes, dry_run=dry_run))
+        )
 
     return submit
 
@@ -116,36 +104,31 @@ def value_argument[Command: Callable[..., Any]](
 
     def check(ctx: click.Context, _parameter: click.Parameter, text: str | None) -> str | None:
         if text is not None and text.startswith("-") and isinstance(read_sample(text), str):
-            options = [option for each in ctx.command.params for option in each.opts]
+            options = [option for parameter in ctx.command.params for option in parameter.opts]
             raise click.NoSuchOption(text, possibilities=get_close_matches(text, options, n=1))
         return text
 
     return click.argument(name, required=False, default=default, callback=check, metavar="[VALUE]")
 
 
-async def _unknown_member_warnings(ledger: Ledger, operation: Operation) -> list[str]:
-    """Returns a warning for each member that a rule or sign-off names and that does not exist.
+def _by_path(texts: Iterable[str], prefix: str = "") -> dict[str, str]:
+    """Splits PATH=VALUE arguments, whose syntax was checked."""
+    parts = (text.partition("=") for text in texts)
+    return {prefix + path: value for path, _, value in parts}
 
-    The ledger accepts such a rule, since the member may join later; more often it is misspelt.
-    """
-    rules = operation.put_access_rule.rule, operation.put_fleet_rule.rule
-    texts = (*(each.subject for each in rules), *operation.put_sign_off.sign_off.parties)
-    subjects = [Subject.parse(text) for text in texts if text]
-    named = {member_of(each.identity) if each.identity else each.member for each in subjects}
-    if not named - {None}:
-        return []
-    state = await ledger.consortium(allow_uncertified=True)
-    members = [member.name for member in state.consortium.members]
-    known = f"The members: {', '.join(members)}."
-    return [
-        Finding(
-            "NO_SUCH_MEMBER",
-            f"There is no member {name}, so this applies to nobody. {known}",
-            member=name,
-        )
-        for name in sorted(filter(None, named))
-        if name not in members
-    ]
+
+async def _parsed(
+    ledger: Ledger,
+    twin_id: str,
+    typed: Mapping[str, Any],
+    model: str | None = None,
+    *,
+    strict: bool = False,
+) -> tuple[_Values, _Values]:
+    """Returns the reported and the desired values of a command, as the twin's model means them."""
+    parse = functools.partial(ledger.twins.parse, twin_id, model=model, strict=strict)
+    reported = await parse(_by_path(typed["values"]))
+    return reported, await parse(_by_path(typed["desired"]), slot=Slot.DESIRED)
 
 
 @exampled_command(
@@ -172,7 +155,7 @@ twinledger twin create tank-1 'limits={"low": 0.5, "high": 9.0}' --desired level
 @_OBSERVED
 @dry_run_option
 @writing_options
-def create(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
+def create(*, dry_run: bool, connection: Connection, **typed: Any) -> Answer:
     """Creates a twin, owned by the member that signs.
 
     With --for all its values are private, and follow in a second transaction.
@@ -182,25 +165,23 @@ def create(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
     if typed["copies"] and not typed["readers"]:
         raise click.UsageError(_COPIES_ALONE)
     _creation(typed, *_unfitted(typed))  # finds mistakes before any node is asked
+    if typed["readers"]:
+        return connection.run(lambda ledger: _create_private(ledger, typed, dry_run))
+    twin_id = typed["twin_id"]
 
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
-        model_id = await planner_of(ledger).resolver.of_new_twin(typed["model"])
-        values = await Fitter(ledger, typed["twin_id"], model_id).properties(typed)
+        values = await _parsed(ledger, twin_id, typed, typed["model"])
         return await submit_or_simulate(ledger, [_creation(typed, *values)], dry_run=dry_run)
 
-    if typed["readers"]:
-        connection.run(lambda ledger: _create_private(ledger, typed, dry_run))
-    else:
-        twin_id = typed["twin_id"]
-        notes = [] if twin_name(twin_id) == twin_id else [f"Its id in the ledger is `{twin_id}`."]
-        print_result(connection.run(send), [], notes=notes)
+    notes = [] if twin_name(twin_id) == twin_id else [f"Its id in the ledger is `{twin_id}`."]
+    return write_answer(connection.run(send), notes=notes)
 
 
-def _unfitted(typed: Mapping[str, Any]) -> tuple[Values, Values]:
+def _unfitted(typed: Mapping[str, Any]) -> tuple[_Values, _Values]:
     return assignments(typed["values"]), assignments(typed["desired"])
 
 
-def _creation(typed: Mapping[str, Any], reported: Values, desired: Values) -> Operation:
+def _creation(typed: Mapping[str, Any], reported: _Values, desired: _Values) -> Operation:
     return operations.create_twin(
         typed["twin_id"],
         model=typed["model"],
@@ -210,17 +191,12 @@ def _creation(typed: Mapping[str, Any], reported: Values, desired: Values) -> Op
     )
 
 
-async def _create_private(ledger: Ledger, typed: Mapping[str, Any], dry_run: bool) -> None:
+async def _create_private(ledger: Ledger, typed: Mapping[str, Any], dry_run: bool) -> Answer:
     """Creates an empty twin and then puts its values, since content is staged for a twin."""
     refuse_to_ask("it would hold a private value")
     twin_id, empty = typed["twin_id"], _creation(typed, {}, {})
-    model_id = await planner_of(ledger).resolver.of_new_twin(typed["model"])
-    values = await Fitter(ledger, twin_id, model_id).properties(typed)
-    # A mistake should leave no empty twin behind.
-    if model := await planner_of(ledger).models.get(model_id):
-        for slot, by_path in zip((Slot.REPORTED, Slot.DESIRED), values, strict=True):
-            for path, value in by_path.items():
-                model.fit(slot, path, value)
+    # A mistake should leave no empty twin behind, so all is tried out first.
+    values = await _parsed(ledger, twin_id, typed, typed["model"], strict=True)
     alone = Sending.alone(ledger)  # a new twin has no sign-off
     await alone.simulate(empty)
     puts = await _stage(alone, typed, *values, dry_run=True)
@@ -231,10 +207,10 @@ async def _create_private(ledger: Ledger, typed: Mapping[str, Any], dry_run: boo
             puts = await _stage(ledger, typed, *values, dry_run=False)
             result = await ledger.submit(*puts)
         except LedgerError:
-            if not wants_json():
-                print_warnings([f"{twin_id} was created. To try its values again, use `set`."])
+            advice = f"{twin_id} was created. To try its values again, use `set`."
+            narrate(warning_lines([advice]), err=True)
             raise
-    print_result(result, [], notes=reader_lines(puts))
+    return write_answer(result, notes=reader_lines(puts))
 
 
 @exampled_command(
@@ -272,7 +248,7 @@ twinledger twin set pump-7 price=4200 --for member:maintenance
 )
 @dry_run_option
 @writing_options
-def set_properties(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
+def set_properties(*, dry_run: bool, connection: Connection, **typed: Any) -> Answer:
     """Changes properties of a twin, all or none.
 
     Deletions come first, then values, increments, and desired values. A PATH may name an object
@@ -292,7 +268,7 @@ def set_properties(*, dry_run: bool, connection: Connection, **typed: Any) -> No
     _update(typed, *_unfitted(typed))  # finds mistakes before any node is asked
     twin_id = typed["twin_id"]
 
-    async def send(ledger: Ledger) -> None:
+    async def send(ledger: Ledger) -> Answer:
         is_stated = typed["readers"] or typed["public"]
         paths = () if is_stated else await ledger.content.private_paths(twin_id)
         require_public(typed, paths, "delete", "increment")
@@ -303,15 +279,15 @@ def set_properties(*, dry_run: bool, connection: Connection, **typed: Any) -> No
         elif typed["copies"]:
             raise click.UsageError(_COPIES_ALONE)
         else:
-            update = _update(typed, *await Fitter(ledger, twin_id).properties(typed))
+            update = _update(typed, *await _parsed(ledger, twin_id, typed))
             result = await submit_or_simulate(ledger, [update], dry_run=dry_run)
-        print_result(result, [], notes=reader_lines(puts))
+        return write_answer(result, notes=reader_lines(puts))
 
     with consenting(typed["public"]):
-        connection.run(send)
+        return connection.run(send)
 
 
-def _update(typed: Mapping[str, Any], reported: Values, desired: Values) -> Operation:
+def _update(typed: Mapping[str, Any], reported: _Values, desired: _Values) -> Operation:
     return operations.update_twin(
         typed["twin_id"],
         set=reported,
@@ -336,9 +312,9 @@ async def _staged(
     }
     public = {name: [text for text in typed[name] if text not in private[name]] for name in _VALUED}
     is_mixed = any([*public.values(), typed["delete"], typed["increment"]])
-    fitter = Fitter(ledger, typed["twin_id"])
-    hidden = await fitter.properties(private)
-    plain = [_update(typed, *await fitter.properties(public))] if is_mixed else []
+    twin_id = typed["twin_id"]
+    hidden = await _parsed(ledger, twin_id, private)
+    plain = [_update(typed, *await _parsed(ledger, twin_id, public))] if is_mixed else []
     version = None if is_mixed else typed["expected_version"]
     return plain, await _stage(ledger, typed, *hidden, version, dry_run=dry_run)
 
@@ -346,8 +322,8 @@ async def _staged(
 async def _stage(
     ledger: Ledger,
     typed: Mapping[str, Any],
-    reported: Values,
-    desired: Values,
+    reported: _Values,
+    desired: _Values,
     expected_version: int | None = None,
     *,
     dry_run: bool,
@@ -379,7 +355,7 @@ twinledger twin relate pump-7 feeds tank-1 medium=water length=12.5 --replace --
 @expected_version_option
 @dry_run_option
 @writing_options
-def relate(*, replace: bool, dry_run: bool, connection: Connection, **typed: Any) -> None:
+def relate(*, replace: bool, dry_run: bool, connection: Connection, **typed: Any) -> Answer:
     """Links one twin to another by a relationship NAME, such as feeds.
 
     Each KEY=VALUE is a property of the relationship, which needs protocol 2.
@@ -390,14 +366,16 @@ def relate(*, replace: bool, dry_run: bool, connection: Connection, **typed: Any
     plain = operations.relate(*ends, properties=assignments(typed["values"])).relate
 
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
-        fitter = Fitter(ledger, plain.source_id)
-        values = await fitter.assignments(Slot.RELATIONSHIP, typed["values"], f"{plain.name}/")
+        prefix = f"{plain.name}/"
+        texts = _by_path(typed["values"], prefix)
+        parsed = await ledger.twins.parse(plain.source_id, texts, slot=Slot.RELATIONSHIP)
+        values = {path.removeprefix(prefix): value for path, value in parsed.items()}
         added = operations.relate(
             *ends, expected_version=None if replace else version, properties=values
         )
         return await submit_or_simulate(ledger, [*steps, added], dry_run=dry_run)
 
-    print_result(connection.run(send), [])
+    return write_answer(connection.run(send))
 
 
 @exampled_command(example="twinledger twin unrelate pump-7 feeds tank-1 --devnet D")
@@ -437,38 +415,37 @@ twinledger twin migrate pump-7 'dtmi:maker:Pump;2' serial=A17 --delete note --un
 @public_option
 @dry_run_option
 @writing_options
-def migrate(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
+def migrate(*, dry_run: bool, connection: Connection, **typed: Any) -> Answer:
     """Moves a twin to another version of its MODEL, or gives it its first one.
 
     The changes that make it fit are a part of the same transaction. If anything still does not fit,
     nothing changes, and all of that is listed. Begin with --dry-run.
     """
+    twin_id = typed["twin_id"]
+    deletions = [
+        operations.delete_property(path, Section.DESIRED) for path in typed["delete_desired"]
+    ]
 
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
         if any(typed[name] for name in _VALUED) and not typed["public"]:
-            require_public(typed, await ledger.content.private_paths(typed["twin_id"]), *_VALUED)
+            require_public(typed, await ledger.content.private_paths(twin_id), *_VALUED)
         _unfitted(typed)  # checks their syntax
-        typed["model"] = await planner_of(ledger).resolver.registered(typed["model"])
-        reported, desired = await Fitter(ledger, typed["twin_id"], typed["model"]).properties(typed)
-        await public_page.warn_if_page_ends(
-            ledger, connection.target, typed["twin_id"], model=typed["model"]
+        model = typed["model"]
+        with suppress_codes(Code.MODEL_NOT_FOUND):  # the migration explains that
+            model = (await ledger.models.get(model)).model.id
+        reported, desired = await _parsed(ledger, twin_id, typed, model)
+        await public_page.warn_if_page_ends(ledger, connection.target, twin_id, model=model)
+        changes: dict[str, Any] = {
+            "set": reported,
+            "desired": desired,
+            "delete": typed["delete"],
+            "unrelate": typed["unrelate"],
+        }
+        if asking_terms():
+            await ask(ledger, await ledger.prepare.migrate(twin_id, model, deletions, **changes))
+        return await ledger.twins.migrate(
+            twin_id, model, deletions, **changes, dry_run=dry_run, public=typed["public"]
         )
-        update = operations.update_twin(
-            typed["twin_id"],
-            [operations.delete_property(path, Section.DESIRED) for path in typed["delete_desired"]],
-            set=reported,
-            delete=typed["delete"],
-            desired=desired,
-        )
-        writer = writer_of(ledger)
-        migration = writing.Migration.of(writer, update, typed["model"], typed["unrelate"], None)
-        with consenting(typed["public"]):
-            return await migration.run(lambda it: submit_or_simulate(ledger, it, dry_run=dry_run))
 
-    try:
-        print_result(connection.run(send), [])
-    except client.DoesNotFit as error:
-        if not wants_json():
-            raise
-        report_json(error, misfits=to_json(error.misfits))
-        raise click.exceptions.Exit(1) from error
+    with consenting(typed["public"]):
+        return write_answer(connection.run(send))

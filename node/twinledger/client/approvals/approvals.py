@@ -1,19 +1,18 @@
 """`ledger.approvals`: asks for approvals, reads them and answers them."""
 
-from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from collections.abc import AsyncGenerator, Sequence
 from functools import partial
 from typing import Final
 
 from twinledger.client import operations
-from twinledger.client.approvals.adapter import asking
-from twinledger.client.approvals.asker import Asker
+from twinledger.client.approvals.asker import Asker, cannot_approve_warnings
 from twinledger.client.approvals.conditions import check_seen, require_conditions
 from twinledger.client.approvals.kept_policy import kept_policy_warnings
 from twinledger.client.approvals.reading import ApprovalReads
 from twinledger.client.connection.failures import Rejected, rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.correcting.approving import approve_with, lacks_recount, recountings_for
-from twinledger.client.correcting.recounting import RECOUNT_NEEDED, Recounting
+from twinledger.client.correcting.recounting import Recounting
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.needed_parties import check_revocation, settled
 from twinledger.client.plans.consequences.terms import sale_warning
@@ -23,6 +22,7 @@ from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads, VerifiedReads
 from twinledger.client.records.approvals import (
     EXPIRES_SECONDS,
+    RECOUNT_NEEDED,
     SIGNATURES_MISSING,
     AnsweredApproval,
     Approval,
@@ -31,8 +31,6 @@ from twinledger.client.records.approvals import (
     AskingTerms,
 )
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.sending.asking import refuse_if_asking
-from twinledger.client.sending.consent import consenting
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.names import member_of
@@ -40,6 +38,7 @@ from twinledger.core.ledger.receipt import EventKind
 from twinledger.core.twins.approvals import ApprovalStatus
 from twinledger.system.arguments.checking import checked_methods
 from twinledger.system.arguments.forms import Count, FiniteSeconds, Seconds
+from twinledger.system.consent import consenting
 from twinledger.system.warning import warn
 
 _ENDINGS: Final = {
@@ -78,6 +77,7 @@ class Approvals:
 
         Args:
             operations: The operations, or one `WritePlan`. Recounts of samples are sent before it.
+                `Ledger.prepare` builds the operations that depend on what the ledger holds.
             reason: Why, for the approvers.
             approvers: Subjects such as `member:recycler`, who must all approve. By default, the
                 parties whose signatures the operations need.
@@ -93,34 +93,10 @@ class Approvals:
                 APPROVAL_TOO_LARGE or PROTOCOL_TOO_OLD, before anything is sent.
         """
         terms = AskingTerms(reason, tuple(approvers), expires_seconds, dry_run, timeout_seconds)
-        refuse_if_asking("it is about an approval itself")
         if isinstance(what := plan_or_operations(operations), WritePlan):
             await self._writer.planner.forms.check_current(what, timeout_seconds)
         with consenting(public, allow_commands):
             return await Asker(self._writer, terms).ask(what)
-
-    async def ask_for(
-        self,
-        call: Callable[[], Awaitable[object]],
-        *,
-        reason: str,
-        approvers: Sequence[str] = (),
-        expires_seconds: FiniteSeconds = EXPIRES_SECONDS,
-        dry_run: bool = False,
-        timeout_seconds: Seconds | None = None,
-    ) -> AskedApproval:
-        """Does what `ask` does for one writing call: `lambda: ledger.twins.retire("pump-7")`.
-
-        The call ends at its first write, so nothing in it is executed and nothing after it runs.
-
-        Raises:
-            LedgerError: as `ask`; NOT_APPROVABLE if the call needs several transactions, other
-                authors, or a private value or file.
-        """
-        terms = AskingTerms(reason, tuple(approvers), expires_seconds, dry_run, timeout_seconds)
-        with asking(terms) as asked:
-            await call()
-        return asked[0]
 
     async def get(self, number: Count, *, timeout_seconds: Seconds | None = None) -> Approval:
         """Returns an approval that this identity asked for or answered, or may read all of.
@@ -141,6 +117,8 @@ class Approvals:
             number, timeout_seconds, with_preview=True, with_conditions=conditions
         )
         if approval.status is ApprovalStatus.OPEN:
+            if conditions:
+                warn(cannot_approve_warnings(approval, self._session.identity), may_raise=False)
             warn(await kept_policy_warnings(self._session, approval.operations))
         return preview
 

@@ -7,12 +7,11 @@ from typing import Final
 
 from twinledger.client import operations
 from twinledger.client.connection.attempts import Deadline
-from twinledger.client.connection.failures import Rejected, rejected
+from twinledger.client.connection.failures import Rejected, not_approvable, rejected
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.content.contents import Contents
 from twinledger.client.content.opening import Opener
-from twinledger.client.content.private_paths import overlap
 from twinledger.client.operations import Operation
 from twinledger.client.plans.objects import expected_versions
 from twinledger.client.plans.order import changed_twin
@@ -21,13 +20,12 @@ from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.records.approvals import (
     SIGNATURES_MISSING,
+    Approval,
     ApprovalPreview,
     AskedApproval,
     AskingTerms,
 )
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.sending.asking import not_approvable
-from twinledger.client.sending.consent import consenting
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.plain_values import PlainValues
 from twinledger.client.wire import request
@@ -35,10 +33,12 @@ from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.ledger.limits import SECOND_US
+from twinledger.core.ledger.names import overlap
 from twinledger.core.ledger.untrusted import printable
 from twinledger.core.proofs.wording.phrases import moment
 from twinledger.core.twins.approvals import LIFETIME_US_MAX
 from twinledger.core.twins.operations.registry import read_operation
+from twinledger.system.consent import consenting
 from twinledger.system.credentials.identity import Identity
 from twinledger.system.warning import warn
 from twinledger.v1 import consortium_service_pb2 as pb
@@ -69,6 +69,22 @@ def buyers_by_admin(changes: Sequence[Operation], parties: Collection[str]) -> l
     ]
 
 
+def cannot_approve_warnings(approval: Approval, identity: Identity | None) -> list[Finding]:
+    """Returns a warning for an identity of the buyer, if a sale waits only for its admins."""
+    if identity is None or approval.waits_for_me or identity.name == approval.asker:
+        return []
+    member, parties = identity.member, [seat.party for seat in approval.seats]
+    is_buyer = member in buyers_by_admin(approval.operations, parties)
+    if not is_buyer or f"member:{member}:admin" not in approval.unanswered:
+        return []
+    text = (
+        f"{identity.name} cannot approve this sale: it asks the admins of {member}, and no"
+        " delegate, not even one who was admitted since. Have an admin approve it, or have"
+        f" {approval.asker} ask again once there is a delegate."
+    )
+    return [Finding("APPROVAL_NEEDS_ADMIN", text)]
+
+
 class Asker:
     """Asks for one approval."""
 
@@ -78,12 +94,10 @@ class Asker:
         self._sender = writer.sender
         self._terms = terms
 
-    async def ask(
-        self, what: WritePlan | Sequence[Operation], authors: Sequence[Identity] = ()
-    ) -> AskedApproval:
+    async def ask(self, what: WritePlan | Sequence[Operation]) -> AskedApproval:
         """See `Approvals.ask`."""
         seconds = self._terms.timeout_seconds
-        if self._writer.co_authors(what.authors if isinstance(what, WritePlan) else authors):
+        if isinstance(what, WritePlan) and self._writer.co_authors(what.authors):
             raise not_approvable("only the asker signs it, so it takes no other authors")
         with consenting(isinstance(what, WritePlan) and what.public):
             transaction, preview = await self.transaction(what)

@@ -19,12 +19,13 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Annotated, Any, Self
 
+from twinledger.client.approvals.adapter import asked_by
+
 from twinledger.bulk.exporting.result import Export, ExportProgress
 from twinledger.bulk.importing.imports import Imports
 from twinledger.bulk.importing.plan import ImportPlan, ImportResult, ProgressCallback
 from twinledger.client.access import AccessControl
 from twinledger.client.alarms import ClosedAlarms
-from twinledger.client.approvals.adapter import asked_by
 from twinledger.client.approvals.approvals import Approvals
 from twinledger.client.blocking.loop_thread import BlockingConnector, LoopThread
 from twinledger.client.commands import CommandOutcome

@@ -15,6 +15,7 @@
     `-- OutcomeUnknown       a node may have the transaction (in ``sending.transactions``)
 """
 
+from dataclasses import replace
 from typing import Self
 
 from twinledger.client.records.receipts import TransactionReceipt
@@ -68,6 +69,11 @@ class Rejected(NoEffect):
     def next_step(self) -> str:
         """The advice, with the model in its command."""
         return fill_in(super().next_step, model=self.fields.get("model"))
+
+    def without_first(self, count: int) -> "Rejected":
+        """Returns the error as it would be without the transaction's first `count` operations."""
+        position = max(0, (self.receipt.failed_operation or 0) - count)
+        return rejected(replace(self.receipt, failed_operation=position))
 
 
 class RuleLacksRight(Rejected):
@@ -161,3 +167,8 @@ def rejected(receipt: TransactionReceipt) -> Rejected:
                 detail, receipt, rule, twin_id, path, rest.get("relationship", "")
             )
     return Rejected(Code(receipt.code), detail, receipt)
+
+
+def not_approvable(fault: str) -> LedgerError:
+    """Returns the error for a write that cannot be put up for approval."""
+    return LedgerError(Code.NOT_APPROVABLE, f"{fault}. Nothing was sent")

@@ -27,8 +27,6 @@ from twinledger.client.records.content import (
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Twin
-from twinledger.client.sending.asking import refuse_if_asking
-from twinledger.client.sending.consent import consenting
 from twinledger.client.wire import PropertyValue, Value
 from twinledger.core.inputs.durations import keep_days
 from twinledger.core.ledger.content.reference import FILE, Reference, is_file
@@ -41,6 +39,7 @@ from twinledger.core.twins.operations.share_exposure import needs_share_check
 from twinledger.system.arguments.checking import checked_methods
 from twinledger.system.arguments.forms import Count, Seconds, Time
 from twinledger.system.arguments.names import PathName, TwinName
+from twinledger.system.consent import consenting
 from twinledger.system.credentials.identity import Identity
 from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 
@@ -415,8 +414,6 @@ class Contents:
         authors: Sequence[Identity],
         dry_run: bool,
     ) -> TransactionReceipt | Simulation:
-        if len(transactions) > 1:
-            refuse_if_asking("so many changes need several transactions")
         return [await self._writer.apply(it, seconds, authors, dry_run) for it in transactions][-1]
 
     async def status(

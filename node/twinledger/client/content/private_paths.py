@@ -14,12 +14,12 @@ from twinledger.client.operations import Change
 from twinledger.client.reading.holders import Holders
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
-from twinledger.client.sending.consent import current_consent
 from twinledger.core.ledger.content.reference import is_file
 from twinledger.core.ledger.errors import Code, LedgerError
-from twinledger.core.ledger.names import Section
+from twinledger.core.ledger.names import Section, overlap
 from twinledger.core.twins.content.records import Content
 from twinledger.core.twins.operations.exposure import path_of
+from twinledger.system.consent import current_consent
 from twinledger.v1.ledger_service_pb2 import GetReadHeightRequest
 from twinledger.v1.twin_service_pb2 import GetTwinRequest
 
@@ -27,16 +27,6 @@ TWINS_MAX: Final = 100_000
 """The most twins that are remembered; those not seen for the longest are dropped."""
 _PROOF_SECONDS: Final = 3.0
 """How long a write waits for certification, and for each answer of the own member's node."""
-
-
-def is_within(path: str, top: str) -> bool:
-    """Returns whether a path is `top` or lies below it."""
-    return f"{path}/".startswith(f"{top}/")
-
-
-def overlap(one: str, other: str) -> bool:
-    """Returns whether one path lies at, above or below the other."""
-    return is_within(one, other) or is_within(other, one)
 
 
 def private_paths_of(twin: Twin, own: str) -> list[str]:

@@ -3,11 +3,11 @@
 from collections.abc import Sequence
 
 from twinledger.client import operations
-from twinledger.client.content.private_paths import is_within
 from twinledger.client.operations import Operation
 from twinledger.client.records.twins import Twin
 from twinledger.core.inputs.findings import Finding, findings
 from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import is_within
 from twinledger.core.twins.content.records import Content
 from twinledger.core.twins.private.bindings import PrivateSeries
 

@@ -6,13 +6,12 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from twinledger.client import operations
-from twinledger.client.content.private_paths import is_within
 from twinledger.client.operations import Operation
 from twinledger.client.records.twins import Twin
 from twinledger.core.inputs.findings import Finding, findings
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.limits import Limits
-from twinledger.core.ledger.names import MemberName
+from twinledger.core.ledger.names import MemberName, is_within
 from twinledger.core.twins.operations.private_series import SERIES_MAX
 from twinledger.core.twins.private.bindings import PrivateSeries, SeriesBinding
 from twinledger.core.twins.private.collections import is_custodian, named_holders

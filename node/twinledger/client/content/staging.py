@@ -24,7 +24,7 @@ from twinledger.client import operations
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.content.opening import Opener
-from twinledger.client.content.private_paths import overlap, own_twin
+from twinledger.client.content.private_paths import own_twin
 from twinledger.client.operations import Change, Operation
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.best_effort import best_effort
@@ -32,7 +32,6 @@ from twinledger.client.reading.holders import Holders, Patience, next_message
 from twinledger.client.reading.identities import identity_record
 from twinledger.client.records.content import Phase, Progress
 from twinledger.client.records.twins import Twin
-from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.guards import check_clock, check_values
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.inputs.fitting import Slot
@@ -58,7 +57,7 @@ from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.ledger.escapes import escape_segment
 from twinledger.core.ledger.frozen import frozen
 from twinledger.core.ledger.limits import HOUR_US, Limits
-from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.names import IdentityName, overlap
 from twinledger.core.ledger.roles import Role
 from twinledger.core.twins.access import KEEPERS
 from twinledger.core.twins.access_rules import subjects_of
@@ -255,7 +254,6 @@ class Stager:
 
     async def stage(self, twin_id: str, sources: Sequence[Source], terms: Terms) -> list[Operation]:
         """Stages each source, and returns their operations. The first has the expected version."""
-        refuse_if_asking("it would hold a private value or a file")
         self._session.check_private_write()
         if terms.observed_at is not None:
             check_clock("observed_at", stated_microseconds(terms.observed_at))

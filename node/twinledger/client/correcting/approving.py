@@ -5,9 +5,10 @@ from typing import Final
 
 from twinledger.client.connection.session import Session
 from twinledger.client.correcting.hours import SeriesHours
-from twinledger.client.correcting.recounting import RECOUNT_NEEDED, Recounting
+from twinledger.client.correcting.recounting import Recounting
 from twinledger.client.operations import Operation
 from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.approvals import RECOUNT_NEEDED
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import sample_changes
 from twinledger.core.ledger.errors import Code, LedgerError

@@ -14,7 +14,6 @@ from twinledger.client.reading import twin_requests, twin_rules
 from twinledger.client.reading.best_effort import best_effort, some
 from twinledger.client.reading.plain_reads import PlainReads, get_transaction
 from twinledger.client.reading.series.filled_hours import hour_of
-from twinledger.client.records.receipts import without_notices
 from twinledger.client.records.twins import Twin
 from twinledger.core.ledger.receipt import Event, EventKind, Firing
 from twinledger.core.ledger.untrusted import printable
@@ -43,7 +42,8 @@ async def firings_after(
             )
             if status.receipt is not None:
                 read += 1
-                firings += (it for it in without_notices(status.receipt) if it.twin_id == twin_id)
+                fired = status.receipt.firings_without_notices
+                firings += (firing for firing in fired if firing.twin_id == twin_id)
     return [each for each in firings if not each.failed], read == len(wanted)
 
 

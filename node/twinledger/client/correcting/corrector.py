@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from twinledger.client import operations
-from twinledger.client.connection.failures import Rejected
+from twinledger.client.connection.failures import Rejected, not_approvable
 from twinledger.client.connection.session import Session
 from twinledger.client.correcting.consequences import (
     firing_warnings,
@@ -17,18 +17,17 @@ from twinledger.client.correcting.consequences import (
 )
 from twinledger.client.correcting.hours import Hour, SeriesHours
 from twinledger.client.correcting.progress import Progress
-from twinledger.client.correcting.recounting import RECOUNT_NEEDED, Recounting, in_corrections
+from twinledger.client.correcting.recounting import Recounting, in_corrections
 from twinledger.client.operations import Operation
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.client.reading.series.known import require_series
 from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.approvals import RECOUNT_NEEDED
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Twin
 from twinledger.client.samples import Samples, sample_of
-from twinledger.client.sending.asking import current_adapter, not_approvable
-from twinledger.client.sending.consent import consenting, current_consent
 from twinledger.client.sending.packing import Cost
 from twinledger.client.wire import PropertyValue, Value
 from twinledger.core.inputs.findings import Finding, Weight, findings
@@ -45,6 +44,7 @@ from twinledger.core.twins.private.bindings import PrivateSeries
 from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.core.twins.series.totals import sample_bytes
 from twinledger.system.arguments.forms import Time
+from twinledger.system.consent import consenting, current_consent
 from twinledger.system.credentials.identity import Identity
 from twinledger.system.warning import warn
 
@@ -131,8 +131,6 @@ class SeriesCorrector:
 
         A dry run only warns of old samples that would command a machine, unless it `refuses`.
         """
-        if (ask := current_adapter()) and not dry_run:
-            await ask(self.writer, await self.for_approval(wanted), self.authors)
         twin, record, typed = await self._begin(wanted)
         if record and (private := await self._run_private(twin, record, typed, dry_run=dry_run)):
             return private

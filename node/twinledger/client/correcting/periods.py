@@ -8,11 +8,14 @@ from twinledger.client.correcting.hours import SeriesHours
 from twinledger.client.reading.series.filled_hours import filled_hours, hour_of
 from twinledger.client.samples import Samples
 from twinledger.client.series_reads import SeriesReader
+from twinledger.client.wire import Value
+from twinledger.core.inputs.times import microseconds
 from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.limits import HOUR_US
 from twinledger.core.proofs.series.gaps import GapKind
 from twinledger.core.twins.series.corrections import SampleChange
+from twinledger.system.arguments.forms import Time
 
 _HIDING: Final = {
     GapKind.PRIVATE: Code.SERIES_IS_PRIVATE,
@@ -21,7 +24,19 @@ _HIDING: Final = {
 """The gaps whose samples would still count."""
 
 
-async def withdrawals(corrector: SeriesCorrector, from_us: int, to_us: int) -> list[Wanted]:
+async def withdrawals(
+    corrector: SeriesCorrector, time: Time, until: Time | None, old: Value
+) -> list[Wanted]:
+    """Returns the changes for the arguments of `Twins.withdraw`."""
+    wanted = Wanted.of(time, old, withdrawn=True)
+    if until is None:
+        return [wanted]
+    if old is not None:
+        raise LedgerError(Code.BAD_REQUEST, "give either until or old")
+    return await _of_period(corrector, microseconds(time), microseconds(until))
+
+
+async def _of_period(corrector: SeriesCorrector, from_us: int, to_us: int) -> list[Wanted]:
     """Returns a withdrawal for each sample from one time until before another.
 
     Raises:

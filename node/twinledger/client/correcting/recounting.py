@@ -19,6 +19,7 @@ from twinledger.client.delivery.loads import PER_BLOCK
 from twinledger.client.operations import Operation
 from twinledger.client.reading.series.corrected_hours import hours_where
 from twinledger.client.reading.series.filled_hours import hour_of
+from twinledger.client.records.approvals import RECOUNT_NEEDED
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Samples
 from twinledger.client.sending.packing import Cost, Room
@@ -32,8 +33,6 @@ from twinledger.core.twins.rules.expressions import BEFORE
 from twinledger.core.twins.series.corrections import Corrector, SampleChange
 from twinledger.core.twins.series.range_totals import Totals
 
-RECOUNT_NEEDED: Final = (Code.HOUR_CHANGED, Code.RECOUNT_MISSING)
-"""The rejections that another recount can remove."""
 _ATTEMPTS: Final = 6
 
 

@@ -31,8 +31,6 @@ from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.shortenings import Shortening
 from twinledger.client.records.twins import Twin
 from twinledger.client.samples import Samples
-from twinledger.client.sending.asking import refuse_if_asking
-from twinledger.client.sending.consent import current_consent
 from twinledger.client.series_reads import SeriesReader
 from twinledger.core.inputs.cells import sample_lines
 from twinledger.core.inputs.durations import keep_days
@@ -44,6 +42,7 @@ from twinledger.core.twins.access_rules import Effect, Permission
 from twinledger.core.twins.private.bindings import SeriesBinding
 from twinledger.core.twins.private.collections import first_kept_day
 from twinledger.core.twins.state_keys import series_leaf_key
+from twinledger.system.consent import current_consent
 from twinledger.system.files import durable
 from twinledger.system.files.user_files import errors_naming
 from twinledger.system.warning import redirected
@@ -65,7 +64,6 @@ class Shortener:
     def __init__(
         self, session: Session, writer: Writer, reads: Reads, twin_id: str, series: str, keep: Keep
     ) -> None:
-        refuse_if_asking("it would hold samples of a private series")
         self._session, self._writer, self._reads = session, writer, reads
         self._twin_id, self._series, self._keep_days = twin_id, series, keep_days(keep)
         if not self._keep_days:

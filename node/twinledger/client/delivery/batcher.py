@@ -19,8 +19,6 @@ from twinledger.client.delivery.recording import Recorder, RecordingError, Unrec
 from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series.privacy import AS_BOUND, Privacy
 from twinledger.client.samples import Pairs, Samples, checked_samples, sample_of, samples_by_series
-from twinledger.client.sending.asking import refuse_if_asking
-from twinledger.client.sending.consent import NO_CONSENT, OLD_US, Consent, consenting
 from twinledger.client.wire import Value
 from twinledger.core.inputs.positions import degrees_of
 from twinledger.core.inputs.times import UNSET_CLOCK_US
@@ -30,6 +28,7 @@ from twinledger.system.arguments.checking import checked_methods
 from twinledger.system.arguments.forks import is_forked
 from twinledger.system.arguments.forms import Time
 from twinledger.system.arguments.names import PathName, TwinName
+from twinledger.system.consent import NO_CONSENT, OLD_US, Consent, consenting
 from twinledger.system.files import platform
 from twinledger.system.rpc import cancel_and_wait
 from twinledger.system.warning import LedgerWarning
@@ -183,7 +182,6 @@ class Batcher:
         await self._wait_for(lambda: self._settled >= added)
 
     def _require_open(self) -> None:
-        refuse_if_asking("a batcher sends many transactions")
         if PROGRAM.has_exited:
             raise LedgerError(Code.BAD_REQUEST, "the program has ended, and its batchers with it")
         if not self._is_open:

@@ -39,8 +39,8 @@ from twinledger.client.reading.twin_lists import for_each
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import Twin
-from twinledger.client.sending.consent import consenting
 from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.system.consent import consenting
 
 _OF_UNDECLARED: Final = (Code.PROPERTY_IS_PRIVATE, Code.SERIES_IS_PRIVATE)
 """The refusals that a declaration may lift."""

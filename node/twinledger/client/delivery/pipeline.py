@@ -16,7 +16,15 @@ one transaction, and moves to the next node as a whole.
 import asyncio
 import math
 import time
-from collections.abc import AsyncGenerator, AsyncIterable, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import (
+    AsyncGenerator,
+    AsyncIterable,
+    Callable,
+    Coroutine,
+    Iterable,
+    Mapping,
+    Sequence,
+)
 from dataclasses import replace
 from functools import partial
 from typing import Final, Self, cast
@@ -35,7 +43,6 @@ from twinledger.client.plans.planner import names_models
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.records.receipts import ProveReceipt, Stage, TransactionStatus, Wait
-from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.sender import Sender, receipt_of, status_of
 from twinledger.client.sending.signing import Draft, signed_together
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput, read_body
@@ -76,9 +83,10 @@ class Pipeline:
         window: int,
         wait: Wait,
         timeout_seconds: float | None,
+        on_signed_again: Callable[[int, SignedTransaction], None] | None = None,
     ) -> None:
         """The timeout applies to each transaction."""
-        refuse_if_asking("it sends many transactions")
+        self._on_signed_again = on_signed_again
         self._session = session = writer.session
         self._writer = writer
         self._sender = Sender(session, like=writer.sender)
@@ -126,6 +134,27 @@ class Pipeline:
         await cancel_and_wait(*self._tasks)
         for task in self._settling:
             task.cancel()
+
+    async def results(self, items: Items) -> AsyncGenerator[TransactionResult]:
+        """Feeds `items` into the pipeline, and yields each result when known, in any order.
+
+        An error of the source or of a key is raised after the results of all that was sent.
+
+        Raises:
+            LedgerError: nothing can be sent at all.
+        """
+        async with self:
+            feeder = _Feeder(self, items)
+            try:
+                while results := await self.take():
+                    for result in await self.finished(results):
+                        yield result
+                if feeder.signing_error is not None:
+                    raise feeder.signing_error
+                await feeder.task
+            finally:
+                # Its error has been raised above, or the caller has gone away.
+                await cancel_and_wait(*filter(None, (feeder.task, feeder.adding)))
 
     @property
     def room(self) -> int:
@@ -316,8 +345,10 @@ class Pipeline:
 
     async def sign_again(self, position: int, operations: Sequence[Operation]) -> SignedTransaction:
         """Signs the item of a position in another form."""
-        del position  # it is for a subclass that keeps account
-        return (await signed_together([self._writer.sender.draft(operations)]))[0]
+        (transaction,) = await signed_together([self._writer.sender.draft(operations)])
+        if self._on_signed_again is not None:
+            self._on_signed_again(position, transaction)
+        return transaction
 
     def add(self, transactions: Sequence[SignedTransaction]) -> None:
         """Adds transactions; the caller must not add more than `room`."""
@@ -591,28 +622,6 @@ class Pipeline:
 # Feeds a pipeline from the items of `submit_many`, which are signed in groups as they come.
 
 Items = Iterable[TransactionInput] | AsyncIterable[TransactionInput]
-
-
-async def results_of(pipeline: Pipeline, items: Items) -> AsyncGenerator[TransactionResult]:
-    """Feeds `items` into the pipeline, and yields each result when known, in any order.
-
-    An error of the source or of a key is raised after the results of all that was sent.
-
-    Raises:
-        LedgerError: nothing can be sent at all.
-    """
-    async with pipeline:
-        feeder = _Feeder(pipeline, items)
-        try:
-            while results := await pipeline.take():
-                for result in await pipeline.finished(results):
-                    yield result
-            if feeder.signing_error is not None:
-                raise feeder.signing_error
-            await feeder.task
-        finally:
-            # Its error has been raised above, or the caller has gone away.
-            await cancel_and_wait(*filter(None, (feeder.task, feeder.adding)))
 
 
 class _Feeder:

@@ -35,7 +35,6 @@ from twinledger.client.samples import (
     checked_samples,
 )
 from twinledger.client.sending import guards
-from twinledger.client.sending.asking import current_adapter, refuse_if_asking
 from twinledger.client.sending.sender import receipt_of
 from twinledger.client.sending.transactions import OutcomeUnknown, SignedTransaction
 from twinledger.client.sending.trusted import has_private_series
@@ -259,7 +258,6 @@ class Recorder(Courier):
         if not (private := {name: it for name, it in given.items() if name not in samples and it}):
             await self._send_call(twin_id, samples, one_by_one=one_by_one)
             return self._receipts
-        refuse_if_asking("it would hold samples of a private series")
         async with repeats.checked_times(self._writer, twin_id, private, self._timeout_seconds):
             await self._send_call(twin_id, samples, one_by_one=one_by_one)
         return self._receipts
@@ -275,10 +273,6 @@ class Recorder(Courier):
             await self._writer.planner.history.check(self._transactions(), self._timeout_seconds)
         except LedgerError as error:
             raise self.give_up(error) from error
-        if len(self._queue) > 1:
-            refuse_if_asking(f"the samples need {len(self._queue):,} transactions")
-        elif self._queue and (ask := current_adapter()):
-            await ask(self._writer, operations_of(self._queue[0]), ())
         await self._warn()
         try:
             await self._deliver_all()

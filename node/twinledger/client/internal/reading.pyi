@@ -1,8 +1,6 @@
 from twinledger.client.content.opening import proven_content as proven_content
 from twinledger.client.content.opening import with_opened as with_opened
 from twinledger.client.content.private_paths import TWINS_MAX as TWINS_MAX
-from twinledger.client.content.private_paths import is_within as is_within
-from twinledger.client.content.private_paths import overlap as overlap
 from twinledger.client.content.private_paths import private_paths_of as private_paths_of
 from twinledger.client.reading.best_effort import some as some
 from twinledger.client.reading.plain_reads import PlainReads as PlainReads
@@ -22,6 +20,4 @@ from twinledger.client.records.approvals import SIGNATURES_MISSING as SIGNATURES
 from twinledger.client.records.approvals import AskingTerms as AskingTerms
 from twinledger.client.records.chain import body_of as body_of
 from twinledger.client.records.receipts import approval_runs as approval_runs
-from twinledger.client.records.receipts import possible_notices as possible_notices
-from twinledger.client.records.receipts import without_notices as without_notices
 from twinledger.client.records.twins import updates_of_block as updates_of_block

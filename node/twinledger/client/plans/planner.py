@@ -21,7 +21,6 @@ from twinledger.client.plans.twin_models import TwinModels
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.sending.consent import current_consent
 from twinledger.client.sending.guards import check_operations
 from twinledger.client.sending.plain_values import SERIES
 from twinledger.client.sending.sender import Sender
@@ -29,6 +28,7 @@ from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.deferred import deferred
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.receipt import Outcome
+from twinledger.system.consent import current_consent
 from twinledger.system.credentials.identity import Identity
 from twinledger.system.warning import LedgerWarning, warn
 from twinledger.v1.transaction_pb2 import TransactionBody

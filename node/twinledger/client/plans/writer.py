@@ -25,12 +25,11 @@ from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import Stage, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.records.simulations import Simulation
-from twinledger.client.sending.asking import current_adapter
-from twinledger.client.sending.consent import consenting
 from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.frozen import frozen
+from twinledger.system.consent import consenting
 from twinledger.system.credentials.identity import Identity
 from twinledger.system.warning import warn
 from twinledger.v1.ledger_service_pb2 import GetTransactionRequest
@@ -73,8 +72,6 @@ class Writer:
         wait: Wait = Wait.COMMITTED,
     ) -> TransactionReceipt:
         """Plans and submits operations that succeed or fail together."""
-        if ask := current_adapter():
-            await ask(self, operations, authors)
         began, seconds = time.monotonic(), self.session.seconds(seconds)
         ticket = Ticket(self.planner.queues, operations)
         try:

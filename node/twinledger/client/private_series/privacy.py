@@ -68,10 +68,3 @@ class Privacy(NamedTuple):
 
 
 AS_BOUND: Final = Privacy()
-
-
-def audience(readers: Iterable[str], days: int | None) -> str:
-    """Returns readers and a retention for a sentence."""
-    return ", ".join(readers) + (
-        f", kept for {days:,} {'day' if days == 1 else 'days'}" if days else ""
-    )

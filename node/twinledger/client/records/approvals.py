@@ -2,7 +2,7 @@
 
 from typing import Any, Final
 
-from twinledger.client.records.custody import TwinCondition
+from twinledger.client.records.custody import TwinCondition, limit_sentences
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.core.ledger.errors import Code
@@ -18,6 +18,8 @@ SIGNATURES_MISSING: Final = frozenset(
     {Code.ACCESS_DENIED, Code.SIGN_OFF_MISSING, Code.NOT_A_VOTER, Code.PARTY_MISSING}
 )
 """The refusals that the signature of another identity may overcome."""
+RECOUNT_NEEDED: Final = (Code.HOUR_CHANGED, Code.RECOUNT_MISSING)
+"""The rejections that another recount can remove."""
 
 
 @frozen
@@ -119,6 +121,16 @@ class ApprovalPreview:
         """The block of the newest open alarm in `conditions`, or 0: the `seen` of `approve`."""
         return max((each.alarm_height for each in self.conditions), default=0)
 
+    @property
+    def caveats(self) -> list[str]:
+        """Sentences on what the node could not check of `conditions`, and what stays behind."""
+        return [*limit_sentences(self.conditions)]
+
+    @property
+    def needs_recount(self) -> bool:
+        """Whether the hour of its correction has changed. Approving presents the hour again."""
+        return self.simulation is not None and self.simulation.receipt.code in RECOUNT_NEEDED
+
     def to_json(self) -> Any:
         """Returns its JSON form, which has `conditions` only if there are some."""
         return record_to_json(self, without=() if self.conditions else ("conditions",))
@@ -181,6 +193,11 @@ class AnsweredApproval:
     def executed(self) -> bool:
         """Whether the operations took effect or, after a dry run, would."""
         return self.status is ApprovalStatus.EXECUTED
+
+    @property
+    def lacks_signatures(self) -> bool:
+        """Whether `code` is a refusal that the signature of another identity may overcome."""
+        return self.code in SIGNATURES_MISSING
 
 
 EXPIRES_SECONDS: Final = 7 * 24 * 3600.0

@@ -48,6 +48,10 @@ class Block:
         """Its height; 0 is genesis."""
         return self.header.height
 
+    def body(self, index: int) -> tuple[TransactionId, transaction_pb2.TransactionBody] | None:
+        """Returns the id and body of a transaction; None if its bytes are malformed."""
+        return body_of(self.transactions[index])
+
     def refusal(self, index: int) -> Refusal | None:
         """Returns the node's reason why a transaction had no effect; None if it had one."""
         if index < len(self.receipts) and self.receipts[index].committed:

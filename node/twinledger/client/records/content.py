@@ -1,5 +1,6 @@
 """Private properties and files as their readers get them, and the status of their holders."""
 
+from collections.abc import Mapping, Sequence
 from dataclasses import field
 from enum import StrEnum
 from typing import TYPE_CHECKING, Any
@@ -13,6 +14,7 @@ from twinledger.core.ledger.frozen import frozen
 from twinledger.core.ledger.json_form import record_to_json, value_to_json
 from twinledger.core.twins.content.records import Content
 from twinledger.v1.content_pb2 import HolderStatement
+from twinledger.v1.operation_pb2 import Operation
 
 if TYPE_CHECKING:
     from twinledger.core.ledger.content import collection_statement
@@ -218,3 +220,21 @@ class SeriesStatus:
 def _is_settled(holder: HolderStatus | SeriesHolder) -> bool:
     finished = holder.state in (HolderState.HOLDS, HolderState.DESTROYED)
     return holder.state is HolderState.LEFT or (finished and not holder.owes_deletion)
+
+
+@frozen
+class PreparedChange:
+    """A prepared change of private properties, files and series. Nothing was sent.
+
+    Attributes:
+        transactions: The operations of each transaction, in order. An approval holds only one.
+        public: The argument `public` for `Approvals.ask` or `Ledger.submit`. It tells nodes that
+            the checks for sharing imported documents have passed.
+        erased_contents: The properties and files that an erasure destroys.
+        erased_series: The series whose samples an erasure destroys, each with its readers.
+    """
+
+    transactions: Sequence[Sequence[Operation]]
+    public: bool = False
+    erased_contents: Sequence[Content] = ()
+    erased_series: Mapping[str, Sequence[str]] = field(default_factory=dict)

@@ -1,11 +1,13 @@
 """Custody as reads return it, and the condition that a receiver sees before it accepts."""
 
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from twinledger.client.records.twins import Twin
 from twinledger.client.wire import PropertyValue, from_message
 from twinledger.core.ledger.frozen import frozen
 from twinledger.core.ledger.json_form import record_to_json, value_to_json
+from twinledger.core.proofs.wording import phrases
 from twinledger.core.twins.custody import CustodyEntry
 from twinledger.v1 import consortium_service_pb2 as pb
 
@@ -78,6 +80,23 @@ class TwinCondition:
     parts_left: tuple[str, ...]
     stays_with: str | None
 
+    @property
+    def alarm_sentences(self) -> list[str]:
+        """What is known of its open alarms, for a person; empty if it has none."""
+        twin, sentences = phrases.name(self.twin_id), []
+        for alarm in self.alarms:
+            text = f"{twin} has the open alarm {phrases.name(alarm.name)}"
+            text += f", dated {phrases.moment(alarm.first_us)}"
+            if alarm.count > 1:
+                text += f" and raised {phrases.plural(alarm.count, 'time')}"
+            if alarm.value is not None:
+                text += f", with the value {phrases.value(alarm.value)}"
+            sentences.append(f"{text}.")
+        if self.has_hidden_alarms:
+            hidden = f"{twin} has open alarms that are hidden from you. Ask its owner about them."
+            sentences.append(hidden)
+        return sentences
+
     @classmethod
     def from_message(cls, message: pb.TwinCondition, height: int) -> "TwinCondition":
         """Converts the protobuf message."""
@@ -97,3 +116,30 @@ class TwinCondition:
 def _alarm(message: pb.OpenAlarm) -> OpenAlarm:
     value = from_message(message.value) if message.HasField("value") else None
     return OpenAlarm(message.name, message.count, message.first_us, value, message.height)
+
+
+def limit_sentences(conditions: Sequence[TwinCondition]) -> Iterator[str]:
+    """Yields what a node could not check, and what stays behind."""
+    if unchecked := [condition for condition in conditions if condition.unchecked_before_us]:
+        time = phrases.moment(max(condition.unchecked_before_us or 0 for condition in unchecked))
+        yield (
+            f"Alarms of {_twins(unchecked)} from before {time} were not looked for."
+            " Your mirror lists them."
+        )
+    if unseen := [condition for condition in conditions if condition.has_mirror_alarms]:
+        yield (
+            f"The ledger may have missed alarms of {_twins(unseen)}, as on private or late"
+            " readings. A mirror has those of the readings that you may read. For others, ask the"
+            " giver and the owner of that time."
+        )
+    for condition in conditions:
+        twin = phrases.name(condition.twin_id)
+        if condition.parts_left:
+            yield f"{twin} contains {phrases.names(condition.parts_left)}, which is not included."
+        if condition.stays_with:
+            yield f"After the sale, {phrases.name(condition.stays_with)} still has {twin}."
+
+
+def _twins(conditions: Sequence[TwinCondition]) -> str:
+    first, others = phrases.name(conditions[0].twin_id), len(conditions) - 1
+    return phrases.listing([first, phrases.plural(others, "other twin")]) if others else first

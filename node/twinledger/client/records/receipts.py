@@ -145,6 +145,33 @@ class TransactionReceipt:
         """Whether the transaction took effect."""
         return self.outcome is Outcome.COMMITTED
 
+    @property
+    def notices(self) -> list[Firing]:
+        """The firings that look like the alarms which a rule with terms raises about itself.
+
+        A receipt names neither an event nor a rule's terms. So it is only certain that each of them
+        raised one alarm, after its rule failed or its twin was migrated or lost a relationship.
+        """
+        causes = {
+            (event.kind, event.subject) for event in self.events if event.kind in _NOTICED_KINDS
+        }
+        causes_by_twin = Counter(subject for _, subject in causes)
+        failed = {(firing.rule, firing.twin_id) for firing in self.firings if firing.failed}
+        notices, seen = list[Firing](), Counter[tuple[str, str]]()
+        for firing in reversed(self.firings):  # notices are the last of their rule and twin
+            key = firing.rule, firing.twin_id
+            seen[key] += 1
+            is_alarm = [event.kind for event in firing.events] == [EventKind.EVENT_RAISED]
+            if is_alarm and seen[key] <= causes_by_twin[firing.twin_id] + (key in failed):
+                notices.append(firing)
+        return notices[::-1]
+
+    @property
+    def firings_without_notices(self) -> list[Firing]:
+        """The `firings` that are not among the `notices`."""
+        positions = {notice.position for notice in self.notices}
+        return [firing for firing in self.firings if firing.position not in positions]
+
     def to_json(self) -> Any:
         """Returns its JSON form, which includes the cursor, and `approvals` only if it has any."""
         content = record_to_json(self, cursor=self.cursor)
@@ -196,31 +223,6 @@ def approval_runs(events: Sequence[Event], refusals: Iterable[Refusal]) -> tuple
             reason = ("", "") if executed else reasons.get(position, ("", ""))
             runs.append(ApprovalRun(position, int(event.subject), executed, effects, *reason))
     return tuple(runs)
-
-
-def possible_notices(receipt: TransactionReceipt) -> list[Firing]:
-    """Returns the firings that look like the alarms which a rule with terms raises about itself.
-
-    A receipt names neither an event nor a rule's terms. So it is only certain that each of these
-    raised one alarm, after its rule failed or its twin was migrated or lost a relationship.
-    """
-    causes = {(each.kind, each.subject) for each in receipt.events if each.kind in _NOTICED_KINDS}
-    of_twin = Counter(subject for _, subject in causes)
-    failed = {(each.rule, each.twin_id) for each in receipt.firings if each.failed}
-    notices, seen = list[Firing](), Counter[tuple[str, str]]()
-    for each in reversed(receipt.firings):  # they are the last of their rule and twin
-        key = each.rule, each.twin_id
-        seen[key] += 1
-        is_alarm = [it.kind for it in each.events] == [EventKind.EVENT_RAISED]
-        if is_alarm and seen[key] <= of_twin[each.twin_id] + (key in failed):
-            notices.append(each)
-    return notices[::-1]
-
-
-def without_notices(receipt: TransactionReceipt) -> list[Firing]:
-    """Returns the other firings of a receipt."""
-    notices = {each.position for each in possible_notices(receipt)}
-    return [each for each in receipt.firings if each.position not in notices]
 
 
 def _event_refusals(message: block_pb2.Receipt) -> list[Refusal]:

@@ -19,12 +19,12 @@ from twinledger.client.connection.failures import KeptOut, deadline_exceeded
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
-from twinledger.client.sending.consent import current_consent
 from twinledger.client.sending.plain_values import SERIES, PlainValues, TwinPath
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.core.ledger.deferred import deferred
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.twins.operations.exposure import kept_out, kept_out_operation
+from twinledger.system.consent import current_consent
 from twinledger.system.rpc import NotAccepted
 from twinledger.v1.ledger_service_pb2 import GetTransactionRequest
 

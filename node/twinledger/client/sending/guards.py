@@ -7,7 +7,6 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from twinledger.client.operations import Operation
-from twinledger.client.sending.consent import current_consent
 from twinledger.client.wire import PropertyValue, from_message
 from twinledger.core.inputs.positions import (
     check_positions,
@@ -19,6 +18,7 @@ from twinledger.core.inputs.times import UNSET_CLOCK_US
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.limits import UNITS_US
 from twinledger.core.ledger.untrusted import excerpt
+from twinledger.system.consent import current_consent
 from twinledger.v1.value_pb2 import Value
 
 _OBSERVED: Final = frozenset(

@@ -2,10 +2,10 @@
 
 import asyncio
 import time
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 import grpc
 
@@ -23,8 +23,6 @@ from twinledger.client.records.receipts import (
     Wait,
 )
 from twinledger.client.records.simulations import Simulation
-from twinledger.client.sending.asking import refuse_if_asking
-from twinledger.client.sending.consent import current_consent
 from twinledger.client.sending.disclosure import Disclosure
 from twinledger.client.sending.guards import check_operations
 from twinledger.client.sending.signing import Draft, SigningQueue
@@ -32,19 +30,19 @@ from twinledger.client.sending.transactions import SignedTransaction, Transactio
 from twinledger.core.ledger import names
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.transaction import Signer
+from twinledger.system.consent import current_consent
 from twinledger.system.credentials.identity import Identity
 from twinledger.system.rpc import NotAccepted, from_answer
 from twinledger.v1 import ledger_service_pb2
 
 _UNTIMED_SECONDS_MAX: Final = SLOW_SECONDS + 2 * CHECK_SECONDS
 """The longest that a call waits on a stream before it is woken."""
-_SIGNS_ITSELF: Final = "it signs or sends transactions of its own"
 
 
 class Sender:
     """Signs and submits the transactions of one session, exactly as they are.
 
-    The command line and the portal extend it, to account for what they sign and send.
+    `ObservedSender` and the portal extend it, to account for what is signed and sent.
 
     Attributes:
         disclosure: Decides which node may get a transaction; asked before every delivery.
@@ -71,7 +69,6 @@ class Sender:
         lifetime_seconds: float | None = None,
     ) -> Draft:
         """Builds a transaction of `authors`, or of this client's identity when none is named."""
-        refuse_if_asking(_SIGNS_ITSELF)
         if not authors and self._session.identity:
             authors = (self._session.identity,)
         if self._co_signers:
@@ -144,7 +141,6 @@ class Sender:
             OutcomeUnknown: no node reports its status, and some node may have it.
             LedgerError: every node that it was sent to refused it.
         """
-        refuse_if_asking(_SIGNS_ITSELF)
         check_size(len(transaction.raw))
         session, streamed = self._session, None
         seconds = session.seconds(timeout_seconds)
@@ -352,3 +348,32 @@ def receipt_of(status: TransactionStatus) -> TransactionReceipt:
     if status.receipt.committed:
         return status.receipt
     raise rejected(status.receipt)
+
+
+class ObservedSender(Sender):
+    """The sender of `Ledger.with_options`, which calls the caller's functions."""
+
+    def __init__(
+        self,
+        session: Session,
+        co_signers: Sequence[Identity],
+        like: Sender,
+        before_signing: Callable[[Sequence[Operation]], None] | None,
+        around_sending: Callable[[SignedTransaction], AbstractContextManager[object]] | None,
+    ) -> None:
+        super().__init__(session, co_signers, like)
+        self._before_signing = before_signing
+        self._around_sending = around_sending
+
+    def draft(self, operations: Sequence[Operation], *terms: Any, **named: Any) -> Draft:
+        """Builds a transaction, unless `before_signing` raises."""
+        if self._before_signing is not None:
+            self._before_signing(operations)
+        return super().draft(operations, *terms, **named)
+
+    async def submit(
+        self, transaction: SignedTransaction, *terms: Any, **named: Any
+    ) -> TransactionStatus:
+        """Submits a transaction inside the context of `around_sending`."""
+        with self._around_sending(transaction) if self._around_sending else nullcontext():
+            return await super().submit(transaction, *terms, **named)

@@ -11,9 +11,10 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final, TypeAlias
 
+from twinledger.client.connection.ledger_time import LedgerTime
 from twinledger.client.connection.slow_keys import in_thread, is_slow
 from twinledger.client.operations import Operation
-from twinledger.client.sending.consent import current_consent
+from twinledger.client.sending.guards import check_operations
 from twinledger.client.sending.transactions import Deliveries, SignedTransaction
 from twinledger.core.ledger import names
 from twinledger.core.ledger.deferred import deferred
@@ -35,6 +36,8 @@ from twinledger.core.ledger.trees.signed_group import (
     sign_group,
 )
 from twinledger.core.twins.operations.exposure import PUBLIC_SALT
+from twinledger.system.arguments.checking import checked
+from twinledger.system.consent import consenting, current_consent
 from twinledger.system.credentials.identity import Identity
 
 if TYPE_CHECKING:
@@ -115,6 +118,21 @@ def sign_transaction(
 ) -> SignedTransaction:
     """Builds a transaction and signs it alone. Arguments and errors are those of `Draft`."""
     return Draft(chain_id, authors, operations, expires_at_us).signed()
+
+
+@checked
+def sign_offline(
+    chain_id: bytes, authors: Sequence[Identity], *operations: Operation, public: bool = False
+) -> SignedTransaction:
+    """Signs a transaction without a connection, for `Ledger.send` or a mirror's REST API.
+
+    It expires after 300 s by this machine's clock. No node is asked, so the operations are signed
+    as they are. `public` is as in `Ledger.submit`.
+    """
+    clock = LedgerTime()
+    with consenting(public):
+        check_operations(operations, clock.now_us)
+        return sign_transaction(chain_id, authors, operations, clock.expiry_us())
 
 
 def sign_together(items: Sequence[Draft | SignedTransaction]) -> list[SignedTransaction]:

@@ -16,7 +16,6 @@ from pydantic import (
     model_validator,
 )
 
-from twinledger.client.internal.writing import declared_paths
 from twinledger.connectors.readings import Reading
 from twinledger.core.inputs.unit_names import unit_named
 from twinledger.core.inputs.zones import read_zone
@@ -24,6 +23,7 @@ from twinledger.core.ledger import names
 from twinledger.core.ledger.canonical import MAX_DEPTH
 from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.ledger.escapes import escape_path, escape_twin_id
+from twinledger.system.consent import declared_paths
 from twinledger.system.credentials.profile import Profile
 from twinledger.system.files.settings import (
     Section,

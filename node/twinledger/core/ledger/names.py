@@ -121,6 +121,16 @@ def path(text: str, max_depth: int) -> PropertyPath:
     return PropertyPath(text)
 
 
+def is_within(path: str, top: str) -> bool:
+    """Returns whether a path is `top` or lies below it."""
+    return f"{path}/".startswith(f"{top}/")
+
+
+def overlap(one: str, other: str) -> bool:
+    """Returns whether one path lies at, above or below the other."""
+    return is_within(one, other) or is_within(other, one)
+
+
 def relationship(text: str) -> RelationshipName:
     """Checks a relationship's name, or raises BAD_RELATIONSHIP."""
     if not _RELATIONSHIP.fullmatch(text):

@@ -16,8 +16,6 @@ from twinledger.client.internal.writing import (
     PrivateCourier,
     Run,
     by_twin,
-    consenting,
-    declared_paths,
     has_private_series,
     private_among,
     writer_of,
@@ -35,6 +33,7 @@ from twinledger.core.ledger.limits import DEFAULT_LIMITS, Limits
 from twinledger.plugins.kafka.batch import Batch
 from twinledger.plugins.kafka.letters import Letters
 from twinledger.plugins.kafka.messages import without_value
+from twinledger.system.consent import consenting, declared_paths
 from twinledger.system.warning import redirected
 
 _ERASED: Final = "erased readings"

@@ -8,7 +8,6 @@ from contextlib import aclosing
 from typing import Final
 
 from twinledger.client import Ledger
-from twinledger.client.internal.writing import declared_paths
 from twinledger.connectors.problems import Problems
 from twinledger.connectors.readings import Row
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -21,6 +20,7 @@ from twinledger.plugins.kafka.letters import Letter, Letters, Note
 from twinledger.plugins.kafka.messages import Mapper, Message
 from twinledger.plugins.kafka.partitions import survey
 from twinledger.plugins.kafka.positions import Outdated, Partition, Positions
+from twinledger.system.consent import declared_paths
 
 _ATTEMPTS_MAX: Final = 8
 _SKIPPED_MAX: Final = 20_000

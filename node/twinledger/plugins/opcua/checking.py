@@ -9,12 +9,7 @@ from asyncua.ua.attribute_ids import AttributeIds
 
 from twinledger.client import Finding, Identity, Ledger, connect, operations
 from twinledger.client.internal.connection import session_of
-from twinledger.client.internal.writing import (
-    declared_paths,
-    find_private_names,
-    has_private_series,
-    private_among,
-)
+from twinledger.client.internal.writing import find_private_names, has_private_series, private_among
 from twinledger.connectors.readings import Kind
 from twinledger.core.inputs.units import check_unit
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -35,6 +30,7 @@ from twinledger.plugins.opcua.settings import Settings
 from twinledger.plugins.opcua.subscription import Subscription
 from twinledger.plugins.opcua.values import change_of, lasting_error
 from twinledger.plugins.opcua.variables import Variable
+from twinledger.system.consent import declared_paths
 from twinledger.system.files import platform
 from twinledger.system.warning import redirected, warn
 

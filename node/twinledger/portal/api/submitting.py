@@ -23,11 +23,9 @@ from twinledger.client import (
 from twinledger.client.internal.connection import TRANSACTION_BYTES_MAX, KeptOut, rejected
 from twinledger.client.internal.writing import (
     Deliveries,
-    Seen,
     check_operations,
     check_size,
     check_stated_times,
-    consenting,
     doubts,
     labels_of,
     writer_of,
@@ -40,6 +38,7 @@ from twinledger.core.ledger.limits import RANGES
 from twinledger.core.ledger.transaction import assemble, transaction_id
 from twinledger.core.ledger.wire import read_message
 from twinledger.core.proofs import signed_transactions
+from twinledger.core.queries.seen_alarms import Seen
 from twinledger.core.twins.access import READ_ALL
 from twinledger.core.twins.visibility import sees_detail
 from twinledger.mirror.reading import short_names
@@ -52,6 +51,7 @@ from twinledger.portal.api.responses import BYTES, JSON, describe, json_answer
 from twinledger.portal.api.schemas import schema_of
 from twinledger.portal.signing.conditions import check_posted, read_seen
 from twinledger.portal.web.errors import ErrorBody, body_of, status_of
+from twinledger.system.consent import consenting
 from twinledger.v1 import transaction_pb2
 
 router: Final = APIRouter(tags=["Chain"])

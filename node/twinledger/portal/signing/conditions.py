@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from twinledger.client import Ledger, Operation, TwinCondition
-from twinledger.client.internal.writing import Seen, check_seen, digest_of, sender_of
+from twinledger.client.internal.writing import check_seen, sender_of
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.canonical import CanonicalValue
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -19,6 +19,7 @@ from twinledger.core.ledger.json_form import record_to_json, refuse, value_to_js
 from twinledger.core.ledger.names import TwinId, member_of
 from twinledger.core.proofs.wording.phrases import moment
 from twinledger.core.queries.handing_over import CONTAINS, moves_in
+from twinledger.core.queries.seen_alarms import Seen, digest_of
 from twinledger.core.twins.access_rules import EVENTS
 from twinledger.core.twins.private.bindings import find_private_twin
 from twinledger.mirror.alarms import coverage, marks, offered_alarms

@@ -24,14 +24,7 @@ from twinledger.client import (
     WritePlan,
 )
 from twinledger.client.internal.connection import session_of
-from twinledger.client.internal.writing import (
-    Journal,
-    Sender,
-    conclude,
-    consenting,
-    sender_of,
-    with_sender,
-)
+from twinledger.client.internal.writing import Journal, Sender, conclude, sender_of, with_sender
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.names import IdentityName
@@ -45,6 +38,7 @@ from twinledger.portal.signing.idempotency import Idempotency, RequestJournal, S
 from twinledger.portal.signing.keys import Keys
 from twinledger.portal.signing.lookups import Lookups
 from twinledger.portal.signing.outcomes import is_erased, outcome_of, wait_for_block
+from twinledger.system.consent import consenting
 from twinledger.system.warning import redirected, warn
 
 FOLLOWING_S: Final = 5.0

@@ -8,12 +8,12 @@ from functools import partial
 import pytest
 
 from twinledger.bulk.questions import Doubts, FileAnswer, together
+from twinledger.bulk.readings.sample_files import SampleSource
 from twinledger.bulk.records import RefusedTwin, SampleRun
 from twinledger.bulk.sources import opened_source, read_source
 from twinledger.bulk.tables.asking.inquiries import READINGS_MAX, inquire, try_reading
 from twinledger.bulk.tables.asking.sensor_names import SensorNames
 from twinledger.bulk.tables.mapping import TableMapping
-from twinledger.cli.shell.sample_files import SampleSource
 from twinledger.core.ledger.errors import LedgerError
 
 A, B, C = (f"2026-03-01 08:{minute}0" for minute in range(3))

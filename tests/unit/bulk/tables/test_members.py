@@ -13,10 +13,10 @@ import pytest
 from tests.support.bulk.tables import Reading
 from tests.support.ledger.refusals import refused
 from twinledger.bulk import packages
+from twinledger.bulk.readings.sample_files import SampleSource
 from twinledger.bulk.sources import read_source
 from twinledger.bulk.tables.asking.sensor_names import SensorNames
 from twinledger.bulk.tables.mapping import TableMapping
-from twinledger.cli.shell.sample_files import SampleSource
 from twinledger.core.ledger.errors import Code
 
 MARCH, APRIL = (b"time,Temp\n2026-0%d-01T00:00:00Z,%d.5\n" % (it, it) for it in (3, 4))

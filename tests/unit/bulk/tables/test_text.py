@@ -8,13 +8,13 @@ import pytest
 
 from tests.support.bulk.tables import read
 from tests.support.ledger.refusals import refused
+from twinledger.bulk.readings.sample_files import SampleSource
 from twinledger.bulk.records import SampleRun
 from twinledger.bulk.sources import read_source
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.text import code_pages
 from twinledger.bulk.tables.text.code_pages import code_page_of
 from twinledger.bulk.tables.text.wrappers import unwrapped
-from twinledger.cli.shell.sample_files import SampleSource
 from twinledger.core.ledger.errors import Code
 
 T1, T2 = "2026-03-01T08:50:00Z", "2026-03-01T08:55:00Z"

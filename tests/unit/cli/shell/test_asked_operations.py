@@ -2,7 +2,7 @@
 
 import pytest
 
-from twinledger.cli.shell.asking.rendering import print_operations
+from twinledger.cli.shell.asking.rendering import operation_lines
 from twinledger.client import Timestamp
 from twinledger.client import operations as op
 
@@ -20,6 +20,5 @@ SAMPLE = Timestamp(1_773_388_800_000_000), 1.0
         (op.record("a", {"p": [SAMPLE, SAMPLE]}), True),
     ],
 )
-def test_the_values_decide_and_not_their_words(operation, is_shortened, capsys):
-    print_operations([operation], full=False)
-    assert ("--full" in capsys.readouterr().out) == is_shortened
+def test_the_values_decide_and_not_their_words(operation, is_shortened):
+    assert ("--full" in "".join(operation_lines([operation], full=False))) == is_shortened

@@ -19,7 +19,7 @@ from twinledger.client.delivery.private.binding import Binder, bind_operations, 
 from twinledger.client.delivery.private.choosing import Chooser
 from twinledger.client.delivery.private.sorting import NO_MODELS, Sorter, under_other_terms
 from twinledger.client.plans.writer import Writer
-from twinledger.client.private_series.privacy import Privacy, audience
+from twinledger.client.private_series.privacy import Privacy
 from twinledger.client.private_series.reading import latest
 from twinledger.client.reading.series.corrected_hours import FormerSamples
 from twinledger.client.reading.series.filled_hours import hour_of
@@ -33,6 +33,7 @@ from twinledger.core.ledger.names import member_of
 from twinledger.core.twins.fleets import fleet_name
 from twinledger.core.twins.private.collections import collection_id, named_holders
 from twinledger.core.twins.private.defaults import decode_private_models, private_models_key
+from twinledger.core.twins.private.retention import audience
 from twinledger.system.warning import redirected
 
 _LISTED_MAX: Final = 8

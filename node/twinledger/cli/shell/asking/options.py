@@ -5,35 +5,28 @@ A command hands its operations to `submit` or `ask`, which prints the approval a
 """
 
 import functools
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 import click
 
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer, show
 from twinledger.cli.shell.arguments import seconds_of
 from twinledger.cli.shell.examples import SharedOption
 from twinledger.cli.shell.options import asking_option
 from twinledger.cli.shell.output import (
     leave_to_explain,
-    print_json,
-    print_notes,
-    print_warnings,
+    note_lines,
     time_text,
-    wants_json,
-    warnings_json,
 )
 from twinledger.cli.shell.rendering import is_aside_of_sale, read_warnings
 from twinledger.client import AskedApproval, Ledger, Operation, Rejected, TransactionReceipt
-from twinledger.client.internal import writing
-from twinledger.client.internal.connection import session_of
-from twinledger.client.internal.reading import AskingTerms
-from twinledger.client.internal.writing import not_approvable, writer_of
 from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.deferred import deferred
 from twinledger.core.ledger.errors import Code, LedgerError
-from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.frozen import frozen
 
 if TYPE_CHECKING:
     from twinledger.cli.shell.asking import rendering
@@ -43,6 +36,16 @@ else:
 _TERMS: Final = "twinledger.asking"
 _HINT_SECONDS: Final = 2.0
 _FOR_THE_BUYER: Final = ("APPROVAL_NEEDS_ADMIN", "RULE_LACKS_RIGHT")
+
+
+@frozen
+class AskingTerms:
+    """The options that go with `--ask`."""
+
+    reason: str
+    approvers: tuple[str, ...]
+    expires_seconds: float
+    dry_run: bool
 
 
 def ask_options[Command: Callable[..., Any]](command: Command) -> Callable[..., Any]:
@@ -114,6 +117,11 @@ def asking_terms() -> AskingTerms | None:
     return ctx.meta.get(_TERMS) if ctx else None
 
 
+def not_approvable(fault: str) -> LedgerError:
+    """Returns the error for a command that cannot be put up for approval."""
+    return LedgerError(Code.NOT_APPROVABLE, f"{fault}. Nothing was sent")
+
+
 def refuse_to_ask(fault: str) -> None:
     """Raises NOT_APPROVABLE with `--ask`."""
     if asking_terms():
@@ -131,12 +139,19 @@ async def ask(ledger: Ledger, changes: Sequence[Operation]) -> NoReturn:
     """Puts a transaction up for approval, prints that, and exits."""
     if not changes:
         raise _nothing_to_ask()
-    ctx = click.get_current_context()
-    if all(each.HasField("transfer_twin") for each in changes):
+    terms: AskingTerms = click.get_current_context().meta[_TERMS]
+    if all(change.HasField("transfer_twin") for change in changes):
         leave_to_explain(is_aside_of_sale)
-        if not any(is_buyer(ledger, each.transfer_twin.new_owner) for each in changes):
+        if not any(is_buyer(ledger, change.transfer_twin.new_owner) for change in changes):
             leave_to_explain(lambda finding: finding.code in _FOR_THE_BUYER)
-    _print_asked(await writing.Asker(writer_of(ledger), ctx.meta[_TERMS]).ask(changes))
+    asked = await ledger.approvals.ask(
+        *changes,
+        reason=terms.reason,
+        approvers=terms.approvers,
+        expires_seconds=terms.expires_seconds,
+        dry_run=terms.dry_run,
+    )
+    show(Answer(asked, _asked_lines(asked), read_warnings(asked.operations)))
     raise click.exceptions.Exit
 
 
@@ -149,25 +164,20 @@ def _nothing_to_ask() -> LedgerError:
     return LedgerError(Code.APPROVAL_NOT_NEEDED, "it would change nothing")
 
 
-def _print_asked(asked: AskedApproval) -> None:
-    warnings = read_warnings(asked.operations)
-    if wants_json():
-        print_json(to_json(asked) | warnings_json(warnings))
-        return
+def _asked_lines(asked: AskedApproval) -> Iterator[str]:
     parties = rendering.party_text(asked.parties, asked.required)
     if asked.number is None:
-        click.echo(f"Would ask {parties} for approval to:")
+        yield f"Would ask {parties} for approval to:"
     else:
-        click.echo(f"Approval {asked.number} asks {parties} for approval to:")
-    rendering.print_operations(asked.operations, full=False)
+        yield f"Approval {asked.number} asks {parties} for approval to:"
+    yield from rendering.operation_lines(asked.operations, full=False)
     if asked.receipt is None:
-        rendering.print_preview(asked.preview, full=False)
-        click.echo("\nNothing was asked or changed. This is one node's unproven answer.")
+        yield from rendering.preview_lines(asked.preview, full=False)
+        yield "\nNothing was asked or changed. This is one node's unproven answer."
     else:
-        show = next_command(Step.SHOW_APPROVAL, number=asked.number)
-        click.echo(f"Nothing is changed yet. Answers: {show}")
-        print_notes(f"It can be approved until {time_text(asked.expires_at_us)}.")
-    print_warnings(warnings)
+        command = next_command(Step.SHOW_APPROVAL, number=asked.number)
+        yield f"Nothing is changed yet. Answers: {command}"
+        yield from note_lines(f"It can be approved until {time_text(asked.expires_at_us)}.")
 
 
 async def pointing_to_ask(ledger: Ledger, error: LedgerError) -> LedgerError:
@@ -179,7 +189,8 @@ async def pointing_to_ask(ledger: Ledger, error: LedgerError) -> LedgerError:
     if ctx is None or "ask" not in ctx.params or asking_terms():
         return error
     try:
-        await writing.require_feature(session_of(ledger), Feature.APPROVALS, _HINT_SECONDS)
+        state = await ledger.consortium(allow_uncertified=True, timeout_seconds=_HINT_SECONDS)
+        Feature.APPROVALS.require(state.protocol_in_force)
     except LedgerError:
         return error
     advice = (

@@ -2,20 +2,19 @@
 
 import json
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
-import click
 from google.protobuf.message import Message
 
-from twinledger.cli.shell.output import print_notes
+from twinledger.cli.shell.output import note_lines
 from twinledger.cli.shell.rendering import LABEL_STAYS, differences_text
-from twinledger.client import ApprovalPreview, LedgerError, Operation
-from twinledger.client.internal.reading import possible_notices, without_notices
-from twinledger.client.internal.writing import RECOUNT_NEEDED, from_message
+from twinledger.client import ApprovalPreview, LedgerError, Operation, Simulation
 from twinledger.core.ledger.escapes import twin_name
 from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.limits import WIDEST_LIMITS
 from twinledger.core.ledger.untrusted import printable
+from twinledger.core.ledger.values import from_wire
 from twinledger.core.proofs.wording.catalogue import describe
 from twinledger.core.proofs.wording.phrases import (
     is_shortened,
@@ -37,33 +36,33 @@ def party_text(parties: Sequence[str], required: int) -> str:
     return text if required >= len(parties) else f"{required} of {text}"
 
 
-def print_operations(operations: Sequence[Operation], *, full: bool) -> None:
-    """Prints each operation in words. Words shorten long values, so `full` adds all its fields."""
-    for each in operations:
-        click.echo(f"  - {describe(each, done=False, plain=True)}")
+def operation_lines(operations: Sequence[Operation], *, full: bool) -> Iterator[str]:
+    """Yields each operation in words. Words shorten long values, so `full` adds all its fields."""
+    for operation in operations:
+        yield f"  - {describe(operation, done=False, plain=True)}"
         # The words leave out a rule's text and a key, and nobody should sign those unseen.
-        if each.HasField("add_rule"):
-            for line in print_rule(each.add_rule.definition).splitlines():
-                click.echo(f"      {printable(line)}")
-        elif key := each.admit_identity.public_key or each.rotate_key.public_key:
-            click.echo(f"      with the public key {key.hex()}")
+        if operation.HasField("add_rule"):
+            for line in print_rule(operation.add_rule.definition).splitlines():
+                yield f"      {printable(line)}"
+        elif key := operation.admit_identity.public_key or operation.rotate_key.public_key:
+            yield f"      with the public key {key.hex()}"
         if full:
-            click.echo(f"    {printable(json.dumps(to_json(each), ensure_ascii=False))}")
-        elif each.WhichOneof("kind") in _SUMMARIZED or _is_shortened(each):
-            click.echo("      (these words leave details out, which its approvers see with --full)")
-    if any(each.HasField("transfer_twin") for each in operations):
-        print_notes(f"  {LABEL_STAYS}")
+            yield f"    {printable(json.dumps(to_json(operation), ensure_ascii=False))}"
+        elif operation.WhichOneof("kind") in _SUMMARIZED or _is_shortened(operation):
+            yield "      (these words leave details out, which its approvers see with --full)"
+    if any(operation.HasField("transfer_twin") for operation in operations):
+        yield from note_lines(f"  {LABEL_STAYS}")
 
 
 def _is_shortened(message: Message) -> bool:
     """Returns whether it has a value that words only describe, or samples that they only count."""
     if isinstance(message, Value):
         try:
-            return is_shortened(from_message(message))
+            return is_shortened(from_wire(message, WIDEST_LIMITS))
         except LedgerError:
             return True
     if isinstance(message, Record | RecountSamples):
-        series = [each.series for each in message.batches for _ in each.times_us[:2]]
+        series = [batch.series for batch in message.batches for _ in batch.times_us[:2]]
         if len(series) > len({*series}):
             return True
     for field, content in message.ListFields():
@@ -75,35 +74,41 @@ def _is_shortened(message: Message) -> bool:
     return False
 
 
-def print_preview(preview: ApprovalPreview, *, full: bool, brief: bool = False) -> None:
-    """Prints what executing an open approval would do now."""
+def preview_lines(preview: ApprovalPreview, *, full: bool, brief: bool = False) -> Iterator[str]:
+    """Yields what executing an open approval would do now."""
     if preview.outdated:
-        click.echo(f"\nIt is OUTDATED and cannot be executed: {preview.outdated}.")
+        yield f"\nIt is OUTDATED and cannot be executed: {preview.outdated}."
         return
     simulation = preview.simulation
     if simulation is None:
-        click.echo("\nWhat it would change cannot be shown to this identity.")
-    elif simulation.receipt.code in RECOUNT_NEEDED:
-        click.echo("\nThe hour of its correction has changed. Approving presents the hour again.")
+        yield "\nWhat it would change cannot be shown to this identity."
+    elif preview.needs_recount:
+        yield "\nThe hour of its correction has changed. Approving presents the hour again."
     elif not simulation.receipt.committed:
         fault = ": ".join(filter(None, (simulation.receipt.code, simulation.receipt.detail)))
-        click.echo(f"\nIt would FAIL now ({fault}).")
+        yield f"\nIt would FAIL now ({fault})."
     else:
-        for twin_id, differences in simulation.differences.items():
-            is_only_owner = [it.key for it in differences] == ["owner"]  # as its operation says
-            if differences and not (brief and is_only_owner):
-                click.echo(f"\nIt would change {printable(twin_name(twin_id))}:")
-                click.echo(differences_text(differences, full=full))
-        firings = without_notices(simulation.receipt)
-        counts = Counter((it.rule, it.twin_id, it.failed, bool(it.related_id)) for it in firings)
-        for (rule, twin_id, failed, is_part), count in counts.items():
-            twins = f"{plural(count, 'twin')} related to " * is_part + name(twin_id)
-            click.echo(
-                f"The rule {name(rule)} would then {'fail' if failed else 'fire'} on {twins}."
-            )
-        for it in possible_notices(simulation.receipt):
-            click.echo(f"The rule {name(it.rule)} would then raise an alarm on {name(it.twin_id)}.")
+        yield from _effect_lines(simulation, full=full, brief=brief)
     for change in preview.binding_changes:
         verb = "END for" if change.ends else "BEGIN to bind"
         twin = without_escapes(name(change.twin_id))
-        click.echo(f"The rule {name(change.rule)} would {verb} {twin}.")
+        yield f"The rule {name(change.rule)} would {verb} {twin}."
+
+
+def _effect_lines(simulation: Simulation, *, full: bool, brief: bool) -> Iterator[str]:
+    for twin_id, differences in simulation.differences.items():
+        is_only_owner = [part.key for part in differences] == ["owner"]  # as its operation says
+        if differences and not (brief and is_only_owner):
+            yield f"\nIt would change {printable(twin_name(twin_id))}:"
+            yield differences_text(differences, full=full)
+    counts = Counter(
+        (firing.rule, firing.twin_id, firing.failed, bool(firing.related_id))
+        for firing in simulation.receipt.firings_without_notices
+    )
+    for (rule, twin_id, failed, is_on_related), count in counts.items():
+        twins = name(twin_id)
+        if is_on_related:
+            twins = f"{plural(count, 'twin')} related to {twins}"
+        yield f"The rule {name(rule)} would then {'fail' if failed else 'fire'} on {twins}."
+    for notice in simulation.receipt.notices:
+        yield f"The rule {name(notice.rule)} would then raise an alarm on {name(notice.twin_id)}."

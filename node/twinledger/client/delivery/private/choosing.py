@@ -8,7 +8,7 @@ on when the owner has replaced its terms, since its settings are older than that
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from twinledger.client.private_series.privacy import Privacy, audience
+from twinledger.client.private_series.privacy import Privacy
 from twinledger.client.sending.write_terms import Binding, SeriesTerms
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.canonical import Timestamp
@@ -20,6 +20,7 @@ from twinledger.core.twins.private.collections import (
     is_custodian,
     named_holders,
 )
+from twinledger.core.twins.private.retention import audience
 from twinledger.core.twins.series.totals import CALENDAR_END_US
 
 

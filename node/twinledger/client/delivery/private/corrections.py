@@ -16,7 +16,6 @@ from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import sample_of
-from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.guards import check_values
 from twinledger.client.sending.write_terms import Binding, KnownTerms, SeriesTerms
 from twinledger.client.wire import to_message
@@ -48,7 +47,6 @@ async def send_corrections(
     dry_run: bool = False,
 ) -> list[TransactionReceipt]:
     """Checks all changes, and commits a segment for each day. Each comes with its sample's slot."""
-    refuse_if_asking("it would hold samples of a private series")
     read_reason(reason, is_required=True)
     own, others = writer.session.identity, writer.co_authors(authors)
     signers = [*filter(None, [own]), *(each for each in authors if each.name in others)]

@@ -9,11 +9,11 @@ from typing import Final
 
 from twinledger.client.connection.session import Session
 from twinledger.client.delivery.dividing import Series
-from twinledger.client.sending.consent import current_consent
 from twinledger.client.sending.path_checks import new_name_refusal, private_names
 from twinledger.client.sending.plain_values import SERIES
 from twinledger.client.sending.write_terms import KnownTerms, by_twin
 from twinledger.core.ledger.errors import LedgerError
+from twinledger.system.consent import current_consent
 
 _REMEMBERED_MAX: Final = 200_000
 

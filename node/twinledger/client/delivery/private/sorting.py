@@ -14,7 +14,6 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.client.delivery.loads import Run
 from twinledger.client.delivery.private.choosing import ERASED, Chooser, Fault, refusal_of, too_old
-from twinledger.client.private_series.privacy import audience
 from twinledger.client.samples import checked_samples
 from twinledger.client.sending.write_terms import Binding, KnownTerms, SeriesTerms
 from twinledger.core.inputs.findings import Finding, Weight
@@ -27,6 +26,7 @@ from twinledger.core.segments.scans import surely_ascends, types_of
 from twinledger.core.twins.numbers import double_if_equal
 from twinledger.core.twins.operations.telemetry import checked_sample_size
 from twinledger.core.twins.private.keys import HOURS, TWIN_SHIFT, KeyParts
+from twinledger.core.twins.private.retention import audience
 from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.core.twins.series.totals import CALENDAR_END_US
 

@@ -7,10 +7,10 @@ from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.cache import UNCHECKED, harmless
 from twinledger.client.reading.best_effort import some
-from twinledger.client.sending.consent import current_consent
 from twinledger.client.sending.trusted import has_private_series, trusted_answers
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.consent import current_consent
 from twinledger.system.warning import warn
 from twinledger.v1 import write_terms_pb2 as pb
 from twinledger.v1.operation_pb2 import CreateTwin

@@ -12,11 +12,11 @@ from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.cache import RuleCache
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import TwinSummary
-from twinledger.client.sending.consent import OLD_US, current_consent
 from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.deferred import deferred
 from twinledger.core.ledger.errors import LedgerError
+from twinledger.system.consent import OLD_US, current_consent
 from twinledger.system.rpc import RETRYABLE
 from twinledger.system.warning import warn
 

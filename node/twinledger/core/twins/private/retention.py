@@ -40,3 +40,11 @@ def retention_text(retentions: Sequence[Retention], time_text: Callable[[int], s
         parts.append(f"for {days if each.keep_days else 'ever'}{limit}")
         limit = f" before {time_text(each.from_us)}"
     return "; ".join(parts)
+
+
+def audience(readers: Iterable[str], keep_days: int | None) -> str:
+    """Returns readers and a retention for a sentence."""
+    text = ", ".join(readers)
+    if keep_days:
+        text += f", kept for {keep_days:,} {'day' if keep_days == 1 else 'days'}"
+    return text

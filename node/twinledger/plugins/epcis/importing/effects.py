@@ -9,12 +9,12 @@ from twinledger.bulk.importing.findings import cause_and_detail
 from twinledger.bulk.importing.staging import Staging
 from twinledger.bulk.records import Loss, Position, RelationshipEntry
 from twinledger.client import operations
-from twinledger.client.content.private_paths import overlap
 from twinledger.client.operations import Operation
 from twinledger.client.sending.packing import Cost
 from twinledger.core.inputs.fitting import Slot
 from twinledger.core.ledger.errors import LedgerError
 from twinledger.core.ledger.escapes import path_name, twin_name
+from twinledger.core.ledger.names import overlap
 from twinledger.plugins.epcis.documents.facts import (
     CONTAINS,
     Fact,

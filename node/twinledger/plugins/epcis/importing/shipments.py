@@ -12,11 +12,10 @@ from twinledger.bulk.importing.delivery import Delivery
 from twinledger.bulk.importing.standard import Client
 from twinledger.bulk.records import Position
 from twinledger.client.approvals.approvals import Approvals
-from twinledger.client.approvals.conditions import alarm_sentences, limit_sentences
 from twinledger.client.custody import CustodyChanges
 from twinledger.client.reading.custody import custodians, read_custody
 from twinledger.client.records.approvals import Approval
-from twinledger.client.records.custody import Custody
+from twinledger.client.records.custody import Custody, limit_sentences
 from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.canonical import Timestamp
@@ -316,7 +315,7 @@ class Shipments:
             raise _NoHandOverError(f"approval {number} offers more than it names; see {look}")
         approvals = Approvals(*client)
         conditions = (await approvals.preview(number, timeout_seconds=self._seconds)).conditions
-        if alarms := " ".join(it for each in conditions for it in alarm_sentences(each)):
+        if alarms := " ".join(it for each in conditions for it in each.alarm_sentences):
             self._alarmed.update(each.twin_id for each in moves)
             comparison.refuse(position, _UNSEEN, detail := alarms.removesuffix("."))
             step = f"Accept it with the command that {look} prints, and import again."

@@ -14,7 +14,7 @@ from typing import Final
 from fastapi import Request
 
 from twinledger.client import Wait
-from twinledger.client.internal.writing import Consent, Privacy
+from twinledger.client.internal.writing import Privacy
 from twinledger.core.ledger.canonical import INT_MAX
 from twinledger.core.ledger.content.reference import READERS_MAX
 from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
@@ -28,6 +28,7 @@ from twinledger.portal.api.writing.bodies import time_us_of
 from twinledger.portal.signing.idempotency import Idempotency
 from twinledger.portal.signing.signer import Actor, Signer
 from twinledger.portal.web.bodies import entity_tags
+from twinledger.system.consent import Consent
 
 IF_MATCH: Final = "If-Match"
 IDEMPOTENCY_KEY: Final = "Idempotency-Key"

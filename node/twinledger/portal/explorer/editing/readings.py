@@ -4,7 +4,6 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from twinledger.client.internal.writing import Consent
 from twinledger.core.ledger.canonical import Timestamp
 from twinledger.mirror.reading.answers import Page, Sample
 from twinledger.mirror.reading.series import plots, samples
@@ -19,6 +18,7 @@ from twinledger.portal.explorer.editing.shapes import Shape, Shapes
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
 from twinledger.portal.signing.actions import twins as actions
+from twinledger.system.consent import Consent
 
 _LISTED: Final = 8
 _ALLOW: Final = "allow_commands"

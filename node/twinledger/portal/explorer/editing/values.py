@@ -6,12 +6,11 @@ from functools import partial
 from typing import Any, Final, NamedTuple
 
 from twinledger.client import operations
-from twinledger.client.internal.reading import overlap
-from twinledger.client.internal.writing import AS_BOUND, Consent, Privacy
+from twinledger.client.internal.writing import AS_BOUND, Privacy
 from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.escapes import escape_path
-from twinledger.core.ledger.names import Section
+from twinledger.core.ledger.names import Section, overlap
 from twinledger.core.ledger.untrusted import shortened
 from twinledger.core.twins.access_rules import Permission
 from twinledger.core.twins.content.records import Content
@@ -30,6 +29,7 @@ from twinledger.portal.explorer.editing.shapes import Shapes
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
 from twinledger.portal.signing.actions import twins as actions
+from twinledger.system.consent import Consent
 
 _OPTIONS_MAX: Final = 500
 _QUOTED_MAX: Final = 500

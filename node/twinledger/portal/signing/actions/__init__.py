@@ -10,8 +10,9 @@ from dataclasses import dataclass, replace
 
 from twinledger.client import Ledger, Operation, Simulation, TransactionReceipt
 from twinledger.client.internal.reading import EXPIRES_SECONDS, AskingTerms
-from twinledger.client.internal.writing import NO_CONSENT, Asker, Consent, not_approvable, writer_of
+from twinledger.client.internal.writing import Asker, not_approvable, writer_of
 from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.consent import NO_CONSENT, Consent
 
 
 @dataclass(frozen=True, slots=True)

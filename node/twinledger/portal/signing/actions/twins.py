@@ -17,7 +17,7 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.internal.connection import session_of
-from twinledger.client.internal.reading import PlainReads, in_order_for_rules, overlap
+from twinledger.client.internal.reading import PlainReads, in_order_for_rules
 from twinledger.client.internal.writing import (
     AS_BOUND,
     Pairs,
@@ -25,7 +25,6 @@ from twinledger.client.internal.writing import (
     PrivateWrite,
     SeriesCorrector,
     Wanted,
-    audience,
     from_message,
     has_private_series,
     samples_by_series,
@@ -36,8 +35,10 @@ from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.canonical import CanonicalValue, encode
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.escapes import escape_path, escape_twin_id
+from twinledger.core.ledger.names import overlap
 from twinledger.core.twins.content.records import Content
 from twinledger.core.twins.operations.exposure import path_of
+from twinledger.core.twins.private.retention import audience
 from twinledger.portal.signing.actions import Action, submit
 from twinledger.system.arguments.forms import Time
 from twinledger.system.warning import warn

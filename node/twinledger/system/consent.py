@@ -1,6 +1,7 @@
 """The harm that the caller of a write has agreed to, for every transaction of that call.
 
-Like the terms of ``asking`` it is a context variable, since one call may sign in many places.
+It is a context variable, since one call may sign in many places. The command line sets it for a
+whole command.
 """
 
 from collections.abc import Iterable, Iterator

@@ -6,8 +6,8 @@ from functools import partial
 import pytest
 
 from tests.support.ledger.refusals import refused
+from twinledger.bulk.readings.sample_files import SampleSource
 from twinledger.bulk.tables.mapping import TableMapping
-from twinledger.cli.shell.sample_files import SampleSource
 from twinledger.core.inputs.cells import cell_text
 from twinledger.core.inputs.times import parse_time
 from twinledger.core.ledger.errors import Code

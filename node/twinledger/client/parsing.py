@@ -1,16 +1,17 @@
-"""Units and typed values on the command line, by a twin's model."""
+"""Reads the texts that a person typed as a twin's model means them, and finds units to show."""
 
 import math
 import shlex
-from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
-from twinledger.client import Code, Ledger, PropertyValue, Twin
-from twinledger.client.internal.writing import planner_of
+from twinledger.client.plans.twin_models import TwinModels
+from twinledger.client.plans.writer import Writer
+from twinledger.client.records.twins import Twin
+from twinledger.client.wire import PropertyValue
 from twinledger.core.inputs.fitting import ResolvedModel, Slot
 from twinledger.core.inputs.values import read_sample, read_value
 from twinledger.core.ledger.deferred import deferred
-from twinledger.core.ledger.errors import LedgerError, suppress_codes
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.ledger.escapes import path_name
 from twinledger.core.ledger.untrusted import excerpt, shortened
 from twinledger.core.twins.models.describing import unit_at
@@ -20,31 +21,31 @@ if TYPE_CHECKING:
 else:
     digits = deferred("twinledger.core.inputs.digits")
 
-Values: TypeAlias = dict[str, PropertyValue]
 _NOTHING_SENT: Final = "Nothing was sent."
 
 
-async def units_of(ledger: Ledger, twin: Twin) -> dict[str, str]:
-    """Returns a space and the unit for each property and series that has one, by path."""
-    paths = [*(each.path for each in twin.properties), *(each.name for each in twin.series)]
-    paths += [each.name for each in twin.private_series]
-    paths += [each.path.partition("/")[2] for each in twin.opened]
-    paths += [f"{each.name}/{key}" for each in twin.relationships for key in each.properties]
-    if not paths or not (model := await planner_of(ledger).models.get(twin.model)):
+async def units_of(models: TwinModels, twin: Twin) -> dict[str, str]:
+    """Returns the unit of each property and series of a twin that has one, by path."""
+    paths = [value.path for value in twin.properties]
+    paths += [series.name for series in twin.series]
+    paths += [series.name for series in twin.private_series]
+    paths += [content.path.partition("/")[2] for content in twin.opened]
+    paths += [f"{link.name}/{key}" for link in twin.relationships for key in link.properties]
+    if not paths or not (model := await models.get(twin.model)):
         return {}
-    return {path: f" {unit}" for path in paths if (unit := unit_at(model.parts, path))}
+    return {path: unit for path in paths if (unit := unit_at(model.parts, path))}
 
 
-class Fitter:
-    """Reads the untyped arguments of a command as its twin's model means them.
+class Parser:
+    """Reads texts as the values of one twin.
 
     Any node's word shows that most values fit as they are. Only the others need a model that can
     be trusted. A value that fits in no form stays as it is, and the write's plan refuses it.
     """
 
-    def __init__(self, ledger: Ledger, twin_id: str, new_model: str | None = None) -> None:
-        """`new_model` is the model or label that the command gives the twin."""
-        self._ledger, self._models = ledger, planner_of(ledger).models
+    def __init__(self, writer: Writer, twin_id: str, new_model: str | None = None) -> None:
+        """`new_model` is the id or the label that the write gives the twin."""
+        self._reads, self._models = writer.reads, writer.planner.models
         self._twin_id, self._new_model = twin_id, new_model
 
     async def _hint(self) -> str:
@@ -59,7 +60,9 @@ class Fitter:
             return await self._models.get(self._new_model)
         return await self._models.of_twin(self._twin_id, age_seconds=math.inf)
 
-    async def fitted(self, slot: Slot, path: str, value: PropertyValue, text: str) -> PropertyValue:
+    async def _fitted(
+        self, slot: Slot, path: str, value: PropertyValue, text: str
+    ) -> PropertyValue:
         """Returns a value that was read from a text in its model's form. Raises UNIT_MISMATCH."""
         if await self._models.seem_to_fit(await self._hint(), slot, path, [value]):
             return value
@@ -75,15 +78,15 @@ class Fitter:
         return value
 
     async def value(self, slot: Slot, path: str, text: str) -> PropertyValue:
-        """Returns the value of a VALUE. Raises NUMBER_AMBIGUOUS, or as `fitted`."""
+        """Returns the value that a text means. Raises NUMBER_AMBIGUOUS or UNIT_MISMATCH."""
         value = read_value(text)
         if digits.is_in_doubt(text, value, is_measured=False):
             quoted = shlex.quote(f'"{shortened(text, 60, "...")}"')
             await self._require_model(path, text, f"{quoted}, with both quotes, for a text")
-        return await self.fitted(slot, path, value, text)
+        return await self._fitted(slot, path, value, text)
 
     async def sample(
-        self, series: str, text: str, *, as_text: bool, as_number: bool = False
+        self, series: str, text: str, *, as_text: bool = False, as_number: bool = False
     ) -> PropertyValue:
         """Returns the value of a sample. Raises as `value` does."""
         value = read_sample(text, as_text=as_text)
@@ -97,7 +100,7 @@ class Fitter:
             digits.is_in_doubt(text, value, is_measured=True) or await self._holds_text(series)
         ):
             await self._require_model(series, text, "add --text")
-        return await self.fitted(Slot.SERIES, series, value, text)
+        return await self._fitted(Slot.SERIES, series, value, text)
 
     async def _require_model(self, path: str, text: str, as_text: str) -> None:
         """Refuses a text that may be a number or not, unless a model says which."""
@@ -109,16 +112,11 @@ class Fitter:
 
     async def _holds_text(self, series: str) -> bool:
         with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
-            twin = await self._ledger.twins.get(self._twin_id)
-            return any(it.name == series and isinstance(it.value, str) for it in twin.series)
+            twin = await self._reads.twin(self._twin_id, None)
+            return any(own.name == series and isinstance(own.value, str) for own in twin.series)
         return False
 
-    async def assignments(self, slot: Slot, texts: Iterable[str], prefix: str = "") -> Values:
-        """Returns the values of PATH=VALUE arguments, whose syntax was checked."""
-        parts = (each.partition("=") for each in texts)
-        return {path: await self.value(slot, prefix + path, text) for path, _, text in parts}
-
-    async def properties(self, typed: Mapping[str, Any]) -> tuple[Values, Values]:
-        """Returns the reported and the desired values among a command's arguments."""
-        reported = await self.assignments(Slot.REPORTED, typed["values"])
-        return reported, await self.assignments(Slot.DESIRED, typed["desired"])
+    async def require_fit(self, slot: Slot, path: str, value: PropertyValue) -> None:
+        """Raises MODEL_VIOLATION if the twin's model does not take a value."""
+        if model := await self._trusted():
+            model.fit(slot, path, value)

@@ -3,11 +3,11 @@
 import re
 from typing import Final
 
+from twinledger.bulk.option_kinds import OF_ONE_SERIES
 from twinledger.bulk.questions import FileQuestion, ambiguity
 from twinledger.bulk.tables.asking.inquiries import Reader, inquire
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.table import argument
-from twinledger.cli.shell.table_options import OF_ONE_SERIES
 from twinledger.core.ledger.errors import LedgerError
 
 _KNOWN: Final = frozenset(OF_ONE_SERIES)

@@ -6,12 +6,20 @@ from typing import Final, NamedTuple
 
 from twinledger.bulk.importing.samples.classifying import Clash, FileKind, classify
 from twinledger.bulk.importing.samples.private import unseen_periods
-from twinledger.cli.shell.sample_files import SampleFile
-from twinledger.client import Ledger, PropertyValue, SampleChange, Samples, Timestamp
-from twinledger.client.internal.reading import FormerSamples, former_samples, sample_identity
+from twinledger.bulk.readings.sample_files import SampleFile
+from twinledger.client.reading.series.corrected_hours import (
+    FormerSamples,
+    former_samples,
+    sample_identity,
+)
+from twinledger.client.samples import Samples
+from twinledger.client.twins import Twins
+from twinledger.client.wire import PropertyValue
 from twinledger.core.inputs.cells import value_label
+from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.proofs.wording.phrases import plural
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.system.warning import redirected
 
 _ENDINGS: Final = {
@@ -43,16 +51,15 @@ class Compared(NamedTuple):
 
 
 async def recorded_before(
-    ledger: Ledger, twin_id: str, series: str, file: SampleFile
+    twins: Twins, twin_id: str, series: str, file: SampleFile
 ) -> tuple[Samples, FormerSamples]:
     """Returns the series' samples in the file's span of time, and the former ones."""
-    await ledger.linearize()  # an interrupted import may have used another node
     query = twin_id, series, Timestamp(min(file.times_us)), Timestamp(max(file.times_us) + 1)
     try:
         with redirected(lambda _: None):  # only a gap that the file meets is news
-            samples = await ledger.twins.samples(*query, partial=True)
+            samples = await twins.samples(*query, partial=True)
             _require_seen(samples, file)
-            return samples, former_samples(await ledger.twins.corrections(*query, partial=True))
+            return samples, former_samples(await twins.corrections(*query, partial=True))
     except LedgerError as error:
         # Recording says whether an erased series takes samples again.
         if error.code in (Code.SERIES_NOT_FOUND, Code.SERIES_ERASED):
@@ -69,7 +76,7 @@ def _require_seen(samples: Samples, file: SampleFile) -> None:
         if times_us := set(filter(period.__contains__, file.times_us)).difference(samples.times_us):
             time = Timestamp(min(times_us)).isoformat()
             detail = f"it may have a sample of {time} that you cannot read now"
-            kinds = {it.kind for it in samples.gaps if it.from_us <= min(times_us) < it.to_us}
+            kinds = {gap.kind for gap in samples.gaps if gap.from_us <= min(times_us) < gap.to_us}
             if "private" in kinds:
                 raise LedgerError(Code.SERIES_IS_PRIVATE, detail)
             advice = "Repeat it once your node has all samples. With --force, one may count twice."
@@ -96,12 +103,13 @@ def compared(
             changes[index] = SampleChange(file.times_us[index], others[0], file.values[index])
         else:
             conflicts[index] = _ENDINGS[clash].format(*map(_text, others[-1:]))
-    return Compared([it for it in lacking if it not in changes], [*changes.values()], conflicts)
+    added = [index for index in lacking if index not in changes]
+    return Compared(added, [*changes.values()], conflicts)
 
 
 def conflict_error(file: SampleFile, conflicts: Mapping[int, str]) -> LedgerError:
     """Returns the error that counts conflicts and shows the first."""
-    count, first = len({file.times_us[each] for each in conflicts}), min(conflicts)
+    count, first = len({file.times_us[index] for index in conflicts}), min(conflicts)
     detail = (
         f"{plural(count, 'time already has', 'times already have')} another value. Line"
         f" {file.lines[first]} of {file.name} has {_text(file.values[first])} for"

@@ -8,13 +8,14 @@ import csv
 import io
 import re
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from pathlib import Path
-from typing import Final
+from typing import Final, Self
 
+from twinledger.bulk.readings.questions import all_questions
 from twinledger.bulk.records import (
     PRIVATE_COLUMNS,
     Gaps,
@@ -42,9 +43,8 @@ from twinledger.bulk.tables.text.delimited import NO_LINE_END
 from twinledger.bulk.tables.text.wrappers import unwrapped
 from twinledger.bulk.tables.times import reader as times
 from twinledger.bulk.temporary import TemporaryFolder, delete_abandoned
-from twinledger.cli.shell.series_questions import all_questions
-from twinledger.client import PropertyValue
-from twinledger.client.internal.writing import sample_of
+from twinledger.client.samples import sample_of
+from twinledger.client.wire import PropertyValue
 from twinledger.core.inputs.cells import (
     GAPS_AMONG_NUMBERS,
     SHEET_ERROR,
@@ -145,6 +145,34 @@ class SampleSource:
     as_text: bool = False
     twin: str = ""
     default_zone: str = ""
+
+    @classmethod
+    def read(
+        cls,
+        path: Path | str,
+        series: str = "",
+        *,
+        as_text: bool = False,
+        options: Mapping[str, object] | None = None,
+        default_zone: str = "",
+    ) -> Self:
+        """Loads a file; `-` is standard input. `options` are those of docs/tables.md, by name."""
+        mapping = TableMapping.of(options or {})
+        if str(path) == "-":
+            name, raw = _STANDARD_INPUT, sys.stdin.buffer.read()
+        else:
+            name, raw = str(path), read_file(Path(path), Code.BAD_REQUEST)
+        return cls(name, raw, mapping, series, as_text, default_zone=default_zone)
+
+    def check(self) -> None:
+        """Raises the error of a file that no series could take. It needs no ledger."""
+        try:
+            self.usual()
+        except LedgerError as error:
+            try:
+                replace(self, as_text=True).usual()
+            except LedgerError:
+                raise error from None
 
     def usual(self) -> SampleFile:
         """Returns the samples as they are read if nothing is known about their series."""
@@ -251,17 +279,6 @@ def _without_hours(table: Table, columns: list[int]) -> tuple[str, ...]:
     cells = first_block(table).columns
     kept = (i for i in columns if not all(written(it).isdecimal() for it in cells[i][:1]))
     return tuple(map(table.reference, kept))
-
-
-def read_source(
-    path: Path, mapping: TableMapping, series: str, *, as_text: bool, default_zone: str = ""
-) -> SampleSource:
-    """Returns the content of a file; `-` is standard input."""
-    if str(path) == "-":
-        name, raw = _STANDARD_INPUT, sys.stdin.buffer.read()
-    else:
-        name, raw = str(path), read_file(path, Code.BAD_REQUEST)
-    return SampleSource(name, raw, mapping, series, as_text, default_zone=default_zone)
 
 
 def _plain_samples(name: str, raw: bytes, series: str, *, as_text: bool) -> SampleFile | None:

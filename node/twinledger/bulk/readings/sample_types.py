@@ -2,9 +2,10 @@
 
 from dataclasses import replace
 
-from twinledger.cli.shell.sample_files import SampleFile, SampleSource
-from twinledger.client import Ledger, PropertyValue, Samples
-from twinledger.client.internal.writing import planner_of
+from twinledger.bulk.readings.sample_files import SampleFile, SampleSource
+from twinledger.client.plans.writer import Writer
+from twinledger.client.samples import Samples
+from twinledger.client.wire import PropertyValue
 from twinledger.core.inputs.cells import GAPS_AMONG_NUMBERS
 from twinledger.core.inputs.digits import is_in_doubt, may_be_padding
 from twinledger.core.inputs.findings import Finding
@@ -18,19 +19,8 @@ from twinledger.core.ledger.untrusted import excerpt
 from twinledger.system.warning import warn
 
 
-def check_readable(source: SampleSource) -> None:
-    """Raises the error of a file that no series could take, which needs no ledger."""
-    try:
-        source.usual()
-    except LedgerError as error:
-        try:
-            replace(source, as_text=True).usual()
-        except LedgerError:
-            raise error from None
-
-
 async def fitted_file(
-    ledger: Ledger,
+    writer: Writer,
     twin_id: str,
     series: str,
     source: SampleSource,
@@ -44,11 +34,11 @@ async def fitted_file(
     With `force`, a writer who may not read the twin records the numbers as they are written.
     With `refuses_codes`, a value such as 0071 is a number only if a model or the file shows that.
     """
-    if any(each.units for each in source.readings()):
-        await ledger.linearize()  # the node may not know the twin's newest model
-    models, twin = planner_of(ledger).models, None
+    if any(reading.units for reading in source.readings()):
+        await writer.session.linearize(None)  # the node may not know the twin's newest model
+    models, twin = writer.planner.models, None
     with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):  # the import explains these
-        twin = await ledger.twins.get(twin_id)
+        twin = await writer.reads.twin(twin_id, None)
     if twin is None:
         file = source.usual()
         if refuses_codes:
@@ -68,16 +58,15 @@ async def fitted_file(
     if model := await models.get(twin.model):
         file = _modelled(source, model, series)
     else:
-        last = next((it.value for it in twin.series if it.name == series), None)
+        last = next((own.value for own in twin.series if own.name == series), None)
         file = _continuing(source, last)
         if refuses_codes:
             _check_codes(file, holds_text=isinstance(last, str))
     model_unit = model.unit_of(Slot.SERIES, series) if model else ""
-    notes = (
-        unit_note(unit_under(series, each), model_unit)
-        for each in dict.fromkeys(file.units.values())
-    )
-    return replace(file, notes=[*file.notes, *(f"{path_name(series)} {it}" for it in notes if it)])
+    units = dict.fromkeys(file.units.values())
+    endings = [unit_note(unit_under(series, unit), model_unit) for unit in units]
+    notes = [f"{path_name(series)} {ending}" for ending in endings if ending]
+    return replace(file, notes=[*file.notes, *notes])
 
 
 def _check_codes(file: SampleFile, *, holds_text: bool) -> None:
@@ -123,12 +112,15 @@ def _continuing(source: SampleSource, last: PropertyValue) -> SampleFile:
     file = source.usual()
     if isinstance(last, str):
         pairs = zip(file.texts, file.values, strict=True)
-        values = [it if type(v) is bool and it not in ("true", "false") else v for it, v in pairs]
+        values = [
+            text if type(value) is bool and text not in ("true", "false") else value
+            for text, value in pairs
+        ]
         if values != file.values:
             note = f"{file.name}: words for booleans are read as texts, which the series holds"
             return replace(file, values=values, notes=[*file.notes, note])
     elif type(last) in (int, float):
-        gaps = [each for each in file.words.values() if each.lower() in GAPS_AMONG_NUMBERS]
+        gaps = [word for word in file.words.values() if word.lower() in GAPS_AMONG_NUMBERS]
         if len(gaps) == len(file.lines) and not source.as_text:
             detail = f"{file.name} has no samples, only gaps; --text reads words as texts"
             raise LedgerError(Code.BAD_REQUEST, detail)
@@ -140,5 +132,8 @@ def with_recorded_words(file: SampleFile, source: SampleSource, known: Samples) 
     words = source.plain.words if source.plain else {}
     recorded = {(time_us, value) for time_us, value in known if isinstance(value, str)}
     rows = zip(file.lines, file.times_us, file.values, strict=True)
-    values = [words[it] if (at, words.get(it)) in recorded else v for it, at, v in rows]
+    values = [
+        words[line] if (time_us, words.get(line)) in recorded else value
+        for line, time_us, value in rows
+    ]
     return replace(file, values=values)

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.ledger.refusals import refused
+from twinledger.bulk.readings.sample_files import SampleFile, SampleSource
 from twinledger.bulk.tables.mapping import TableMapping
-from twinledger.cli.shell.sample_files import SampleFile, SampleSource, read_source
 from twinledger.client import Code, LedgerError, PropertyValue, Timestamp
 from twinledger.core.inputs.cells import sample_lines
 
@@ -17,7 +17,7 @@ EIGHT_US = 1_803_888_000_000_000
 def read(tmp_path: Path, content: str | bytes) -> SampleFile:
     path = tmp_path / "a.csv"
     path.write_bytes(content.encode() if isinstance(content, str) else content)
-    return read_source(path, TableMapping(), "", as_text=False, default_zone="UTC").usual()
+    return SampleSource.read(path, default_zone="UTC").usual()
 
 
 @pytest.mark.parametrize("header", ["", "timestamp,value\r\n", "\ufefftime,flow in m3\n\n"])
