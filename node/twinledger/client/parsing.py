@@ -26,7 +26,7 @@ _NOTHING_SENT: Final = "Nothing was sent."
 
 async def units_of(models: TwinModels, twin: Twin) -> dict[str, str]:
     """Returns the unit of each property and series of a twin that has one, by path."""
-    paths = [value.path for value in twin.properties]
+    paths: list[str] = [value.path for value in twin.properties]
     paths += [series.name for series in twin.series]
     paths += [series.name for series in twin.private_series]
     paths += [content.path.partition("/")[2] for content in twin.opened]

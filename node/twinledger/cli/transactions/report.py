@@ -2,7 +2,7 @@
 
 import asyncio
 import sys
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Self
 
@@ -154,7 +154,10 @@ class Report:
 
 
 def line_answer(
-    record: dict[str, object], text: Iterable[str], remarks: Iterable[str], warnings: Sequence[str]
+    record: Mapping[str, object],
+    text: Iterable[str],
+    remarks: Iterable[str],
+    warnings: Sequence[str],
 ) -> Answer:
     """Returns the answer for one line. People get its warnings later, once for all lines."""
     return Answer(record, text, () if is_for_people() else warnings, remarks=remarks)

@@ -3,6 +3,7 @@
 import io
 from collections.abc import AsyncIterator
 from pathlib import Path
+from typing import cast
 
 import click
 
@@ -30,7 +31,6 @@ from twinledger.client import (
     proofs,
 )
 from twinledger.core.ledger.catalogue.steps import Step
-from twinledger.core.ledger.errors import present
 from twinledger.core.ledger.trees.signed_group import TRANSACTIONS_MAX
 
 
@@ -114,7 +114,8 @@ def submit_with_receipt(file: io.BufferedIOBase, out: Path, connection: Connecti
         took_effect.append(receipt)
         try:
             # This sends the same bytes again, so from here on only the proof can fail.
-            receipt = await ledger.send(present(Sending.of(ledger).last), certified=True)
+            transaction = cast("SignedTransaction", Sending.of(ledger).last)
+            receipt = await ledger.send(transaction, certified=True)
             return receipt, await ledger.prove(proofs.transaction(receipt.transaction_id))
         except LedgerError as error:
             detail = _with_effect_note(error.detail, receipt, proof_file=out)

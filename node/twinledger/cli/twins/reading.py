@@ -322,7 +322,7 @@ def list_twins(active: bool, column: str | None, connection: Connection, **filte
 
 
 def _list_json(twin: TwinSummary, values: Sequence[Any]) -> dict[str, Any]:
-    entry = record_to_json(twin, without=("height",), **name_entry(twin.id))
+    entry: dict[str, Any] = record_to_json(twin, without=("height",), **name_entry(twin.id))
     return entry | {"value": value_to_json(values[0])} if values else entry
 
 

@@ -19,11 +19,12 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Annotated, Any, Self
 
-from twinledger.client.approvals.adapter import asked_by
-
 from twinledger.bulk.exporting.result import Export, ExportProgress
 from twinledger.bulk.importing.imports import Imports
 from twinledger.bulk.importing.plan import ImportPlan, ImportResult, ProgressCallback
+from twinledger.bulk.readings.readings import Readings
+from twinledger.bulk.readings.recording import RecordedSeries
+from twinledger.bulk.readings.sample_files import SampleSource
 from twinledger.client.access import AccessControl
 from twinledger.client.alarms import ClosedAlarms
 from twinledger.client.approvals.approvals import Approvals
@@ -35,6 +36,7 @@ from twinledger.client.content.contents import Contents
 from twinledger.client.correcting.corrector import Corrected
 from twinledger.client.custody import CustodyChanges, HandOver
 from twinledger.client.delivery.batcher import Batcher
+from twinledger.client.delivery.screening import Screening
 from twinledger.client.delivery.window import TransactionResult
 from twinledger.client.governing.allowances import MemberUse
 from twinledger.client.governing.governance import Governance
@@ -48,6 +50,7 @@ from twinledger.client.operations import Change, Operation
 from twinledger.client.plans.consequences.rule_rights import RuleRights
 from twinledger.client.plans.plan import WritePlan
 from twinledger.client.predictions import InputSamples, Predictions
+from twinledger.client.preparing import Preparations
 from twinledger.client.private_series.privacy import Keep
 from twinledger.client.proofs import Proof, Question, TrustedHead
 from twinledger.client.reading.past import Moment
@@ -58,7 +61,6 @@ from twinledger.client.records.approvals import (
     Approval,
     ApprovalPreview,
     AskedApproval,
-    AskingTerms,
 )
 from twinledger.client.records.chain import Block, Head
 from twinledger.client.records.consortium import ConsortiumState
@@ -66,6 +68,7 @@ from twinledger.client.records.content import (
     ContentStatus,
     HeldPath,
     OpenedContent,
+    PreparedChange,
     Progress,
     SeriesStatus,
 )
@@ -97,6 +100,7 @@ from twinledger.core.consortium.governance.changes import Change as ProposedChan
 from twinledger.core.consortium.governance.proposals import Proposal
 from twinledger.core.consortium.identities import IdentityRecord
 from twinledger.core.inputs.findings import Finding
+from twinledger.core.inputs.fitting import Slot
 from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.content.reference import Reference
 from twinledger.core.ledger.heads.endorsement import KeyEndorsement
@@ -476,6 +480,30 @@ class SyncTwins:
                 timeout_seconds=timeout_seconds,
             )
         )
+
+    def parse(
+        self,
+        twin_id: TwinName,
+        texts: Mapping[str, str],
+        *,
+        slot: Slot = Slot.REPORTED,
+        model: str | None = None,
+        strict: bool = False,
+    ) -> dict[str, PropertyValue]:
+        """Reads typed texts, such as `0071` or `3 bar`, as the twin's model means them.
+
+        See `Twins.parse`.
+        """
+        return self._thread.run(
+            self._async.parse(twin_id, texts, slot=slot, model=model, strict=strict)
+        )
+
+    def units(self, twin: Twin) -> dict[str, str]:
+        """Returns the units that a twin's model gives its properties and series, by path.
+
+        See `Twins.units`.
+        """
+        return self._thread.run(self._async.units(twin))
 
     def get(
         self,
@@ -2065,6 +2093,103 @@ class SyncImports:
         )
 
 
+class SyncReadings:
+    """`Readings`, blocking."""
+
+    def __init__(self, wrapped: Readings, thread: LoopThread) -> None:
+        self._async = wrapped
+        self._thread = thread
+
+    def record_file(
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        source: SampleSource,
+        *,
+        as_number: bool = False,
+        force: bool = False,
+        on_conflict: str = "stop",
+        correction_reason: str = "",
+        one_by_one: bool = False,
+        readers: Iterable[str] | None = None,
+        keep: Keep | None = None,
+        copies: Count = 0,
+        ignore_rules: bool = False,
+        public: bool = False,
+        allow_commands: bool = False,
+        dry_run: bool = False,
+        for_approval: bool = False,
+    ) -> RecordedSeries:
+        """Records the samples of a table that the series lacks, so the call can be repeated.
+
+        See `Readings.record_file`.
+        """
+        return self._thread.run(
+            self._async.record_file(
+                twin_id,
+                series,
+                source,
+                as_number=as_number,
+                force=force,
+                on_conflict=on_conflict,
+                correction_reason=correction_reason,
+                one_by_one=one_by_one,
+                readers=readers,
+                keep=keep,
+                copies=copies,
+                ignore_rules=ignore_rules,
+                public=public,
+                allow_commands=allow_commands,
+                dry_run=dry_run,
+                for_approval=for_approval,
+            )
+        )
+
+    def record_value(
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        text: str,
+        *,
+        as_text: bool = False,
+        as_number: bool = False,
+        readers: Iterable[str] | None = None,
+        keep: Keep | None = None,
+        copies: Count = 0,
+        ignore_rules: bool = False,
+        public: bool = False,
+        dry_run: bool = False,
+        for_approval: bool = False,
+    ) -> RecordedSeries:
+        """Records one typed value, dated now. The options are those of `record_file`.
+
+        See `Readings.record_value`.
+        """
+        return self._thread.run(
+            self._async.record_value(
+                twin_id,
+                series,
+                text,
+                as_text=as_text,
+                as_number=as_number,
+                readers=readers,
+                keep=keep,
+                copies=copies,
+                ignore_rules=ignore_rules,
+                public=public,
+                dry_run=dry_run,
+                for_approval=for_approval,
+            )
+        )
+
+    def read_file(self, twin_id: TwinName, series: PathName, source: SampleSource) -> Samples:
+        """Returns a table's samples as the series takes them, such as for `Twins.correct`.
+
+        See `Readings.read_file`.
+        """
+        return self._thread.run(self._async.read_file(twin_id, series, source))
+
+
 class SyncAccessControl:
     """`AccessControl`, blocking."""
 
@@ -2318,6 +2443,13 @@ class SyncAccessControl:
             )
         )
 
+    def findings(self, operation: Operation) -> list[Finding]:
+        """Returns what the author of a grant, a denial or a sign-off should know. It only reads.
+
+        See `AccessControl.findings`.
+        """
+        return self._thread.run(self._async.findings(operation))
+
     def policy(self, twin_id: TwinName, *, timeout_seconds: Seconds | None = None) -> TwinPolicy:
         """Returns the part of a policy that the caller may see; a `partial` one is not proven.
 
@@ -2376,21 +2508,6 @@ class SyncApprovals:
                 timeout_seconds=timeout_seconds,
             )
         )
-
-    @checked
-    def ask_for(
-        self,
-        call: Callable[[], object],
-        *,
-        reason: str,
-        approvers: Sequence[str] = (),
-        expires_seconds: FiniteSeconds = EXPIRES_SECONDS,
-        dry_run: bool = False,
-        timeout_seconds: Seconds | None = None,
-    ) -> AskedApproval:
-        """As `Approvals.ask_for`, for a blocking call."""
-        terms = AskingTerms(reason, tuple(approvers), expires_seconds, dry_run, timeout_seconds)
-        return asked_by(call, terms)
 
     def get(self, number: Count, *, timeout_seconds: Seconds | None = None) -> Approval:
         """Returns an approval that this identity asked for or answered, or may read all of.
@@ -2464,6 +2581,222 @@ class SyncApprovals:
         """
         return self._thread.run(
             self._async.withdraw(number, reason, timeout_seconds=timeout_seconds)
+        )
+
+
+class SyncPreparations:
+    """`Preparations`, blocking."""
+
+    def __init__(self, wrapped: Preparations, thread: LoopThread) -> None:
+        self._async = wrapped
+        self._thread = thread
+
+    def transfer(
+        self,
+        twin_id: TwinName,
+        new_owner: str,
+        *,
+        rules: Sequence[str] | None = None,
+        keep_custody: bool = False,
+        expected_version: int | None = None,
+        timeout_seconds: Seconds | None = None,
+    ) -> list[Operation]:
+        """Prepares `AccessControl.transfer`, with the rules that follow the twin.
+
+        See `Preparations.transfer`.
+        """
+        return self._thread.run(
+            self._async.transfer(
+                twin_id,
+                new_owner,
+                rules=rules,
+                keep_custody=keep_custody,
+                expected_version=expected_version,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def migrate(
+        self,
+        twin_id: TwinName,
+        model: str,
+        changes: Iterable[Change] = (),
+        *,
+        set: Mapping[PathName, Value] | None = None,
+        delete: Iterable[PathName] = (),
+        desired: Mapping[PathName, Value] | None = None,
+        unrelate: Iterable[str] = (),
+        timeout_seconds: Seconds | None = None,
+    ) -> list[Operation]:
+        """Prepares `Twins.migrate`.
+
+        See `Preparations.migrate`.
+        """
+        return self._thread.run(
+            self._async.migrate(
+                twin_id,
+                model,
+                changes,
+                set=set,
+                delete=delete,
+                desired=desired,
+                unrelate=unrelate,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def close_alarm(
+        self,
+        twin_id: TwinName,
+        name: PathName,
+        *,
+        through_version: Count | None = None,
+        seen_at: Time | None = None,
+        reason: str = "",
+        timeout_seconds: Seconds | None = None,
+    ) -> list[Operation]:
+        """Prepares `Twins.close_alarm`.
+
+        See `Preparations.close_alarm`.
+        """
+        return self._thread.run(
+            self._async.close_alarm(
+                twin_id,
+                name,
+                through_version=through_version,
+                seen_at=seen_at,
+                reason=reason,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def report_custody(
+        self, twin_id: TwinName, reason: str, *, lost: bool, at: Time | None = None
+    ) -> list[Operation]:
+        """Prepares `CustodyChanges.report`.
+
+        See `Preparations.report_custody`.
+        """
+        return self._thread.run(self._async.report_custody(twin_id, reason, lost=lost, at=at))
+
+    def correct(
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        time: Time,
+        value: Value,
+        *,
+        reason: str,
+        old: Value = None,
+        samples: Samples | None = None,
+    ) -> list[Operation]:
+        """Prepares `Twins.correct`; raises as `correct_many`.
+
+        See `Preparations.correct`.
+        """
+        return self._thread.run(
+            self._async.correct(
+                twin_id, series, time, value, reason=reason, old=old, samples=samples
+            )
+        )
+
+    def withdraw(
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        time: Time,
+        *,
+        reason: str,
+        until: Time | None = None,
+        old: Value = None,
+        samples: Samples | None = None,
+    ) -> list[Operation]:
+        """Prepares `Twins.withdraw`; raises as `correct_many`.
+
+        See `Preparations.withdraw`.
+        """
+        return self._thread.run(
+            self._async.withdraw(
+                twin_id, series, time, reason=reason, until=until, old=old, samples=samples
+            )
+        )
+
+    def correct_many(
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        changes: Iterable[SampleChange],
+        *,
+        reason: str,
+        samples: Samples | None = None,
+    ) -> list[Operation]:
+        """Prepares `Twins.correct_many`: the recounts of the hour, and then its correction.
+
+        See `Preparations.correct_many`.
+        """
+        return self._thread.run(
+            self._async.correct_many(twin_id, series, changes, reason=reason, samples=samples)
+        )
+
+    def share(
+        self,
+        twin_id: TwinName,
+        name: PathName,
+        readers: Iterable[str] = (),
+        *,
+        keep: str | timedelta | None = None,
+        make_private: bool = False,
+        share_labels: Iterable[str] = (),
+        share_narratives: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> PreparedChange:
+        """Prepares `Contents.share`.
+
+        See `Preparations.share`.
+        """
+        return self._thread.run(
+            self._async.share(
+                twin_id,
+                name,
+                readers,
+                keep=keep,
+                make_private=make_private,
+                share_labels=share_labels,
+                share_narratives=share_narratives,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def unshare(
+        self,
+        twin_id: TwinName,
+        name: PathName,
+        readers: Iterable[str],
+        *,
+        timeout_seconds: Seconds | None = None,
+    ) -> PreparedChange:
+        """Prepares `Contents.unshare`.
+
+        See `Preparations.unshare`.
+        """
+        return self._thread.run(
+            self._async.unshare(twin_id, name, readers, timeout_seconds=timeout_seconds)
+        )
+
+    def erase(
+        self,
+        twin_id: TwinName,
+        name: PathName = "",
+        *,
+        everything: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> PreparedChange:
+        """Prepares `Contents.erase`, and lists what it would destroy.
+
+        See `Preparations.erase`.
+        """
+        return self._thread.run(
+            self._async.erase(twin_id, name, everything=everything, timeout_seconds=timeout_seconds)
         )
 
 
@@ -2641,6 +2974,37 @@ class SyncGovernance:
         return self._thread.run(self._async.certifying_warnings())
 
 
+class SyncScreening:
+    """`Screening`, blocking."""
+
+    def __init__(self, wrapped: Screening, thread: LoopThread) -> None:
+        self._async = wrapped
+        self._thread = thread
+
+    def check_file(
+        self, read_lines: Callable[[], Iterable[tuple[int, Sequence[Operation]]]]
+    ) -> None:
+        """Checks a whole file. Each call of `read_lines` gives all its lines, with their numbers.
+
+        See `Screening.check_file`.
+        """
+        self._thread.run(self._async.check_file(read_lines))
+
+    def look_up(self, transactions: Iterable[Sequence[Operation]]) -> None:
+        """Reads ahead for `check`: asks about the twins of several lines at a time.
+
+        See `Screening.look_up`.
+        """
+        self._thread.run(self._async.look_up(transactions))
+
+    def check(self, transaction: Sequence[Operation], line_number: int | None = None) -> None:
+        """Raises PROPERTY_IS_PRIVATE if a change lies at, above or below a private property.
+
+        See `Screening.check`.
+        """
+        self._thread.run(self._async.check(transaction, line_number))
+
+
 class SyncOperatedNode:
     """`OperatedNode`, blocking."""
 
@@ -2718,8 +3082,10 @@ class SyncLedger:
         self.predictions: SyncPredictions = SyncPredictions(wrapped.predictions, thread)
         self.identities: SyncIdentities = SyncIdentities(wrapped.identities, thread)
         self.imports: SyncImports = SyncImports(wrapped.imports, thread)
+        self.readings: SyncReadings = SyncReadings(wrapped.readings, thread)
         self.access: SyncAccessControl = SyncAccessControl(wrapped.access, thread)
         self.approvals: SyncApprovals = SyncApprovals(wrapped.approvals, thread)
+        self.prepare: SyncPreparations = SyncPreparations(wrapped.prepare, thread)
         self.custody: SyncCustodyChanges = SyncCustodyChanges(wrapped.custody, thread)
         self.governance: SyncGovernance = SyncGovernance(wrapped.governance, thread)
 
@@ -2770,6 +3136,28 @@ class SyncLedger:
         See `Ledger.now_us`.
         """
         return self._async.now_us
+
+    def with_options(
+        self,
+        *,
+        co_signers: Sequence[Identity] = (),
+        refuse_misfits: bool = False,
+        before_signing: Callable[[Sequence[Operation]], None] | None = None,
+        around_sending: Callable[[SignedTransaction], AbstractContextManager[object]] | None = None,
+    ) -> SyncLedger:
+        """Returns a client on the same connection, with options for all of its transactions.
+
+        See `Ledger.with_options`.
+        """
+        return SyncLedger(
+            self._async.with_options(
+                co_signers=co_signers,
+                refuse_misfits=refuse_misfits,
+                before_signing=before_signing,
+                around_sending=around_sending,
+            ),
+            self._thread,
+        )
 
     def sign(
         self,
@@ -2907,6 +3295,13 @@ class SyncLedger:
         """As `Ledger.submit_many`; `items` is read in the caller's thread and may block."""
         pipeline = self._async.pipeline(window=window, wait=wait, timeout_seconds=timeout_seconds)
         return self._thread.pump(pipeline, window, items)
+
+    def screening(self, *, dry_run: bool = False) -> SyncScreening:
+        """Returns the checks for a file of transactions, to make before `submit_many` sends any.
+
+        See `Ledger.screening`.
+        """
+        return SyncScreening(self._async.screening(dry_run=dry_run), self._thread)
 
     def transaction(
         self, transaction_id: bytes, *, timeout_seconds: Seconds | None = None
