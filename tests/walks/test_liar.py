@@ -433,7 +433,7 @@ def test_a_leader_that_starves_a_node_and_signs_nothing_hides_no_write_and_is_re
 ) -> None:
     with simulated() as world:
         world.check()
-        liar, send, batch = world.leader, Transport.send, Heads._batch
+        liar, send, batch = world.leader, Transport.send, Heads._next_batch
         own, _, starved = [site for site in world.up if site is not liar]
         assert liar.node is not None
         old = liar.node.components.notifier.height
@@ -455,7 +455,7 @@ def test_a_leader_that_starves_a_node_and_signs_nothing_hides_no_write_and_is_re
             before = world.run(ledger.twins.get(TWIN)).version
             monkeypatch.setattr(Transport, "send", starving)
             monkeypatch.setattr(
-                Heads, "_batch", lambda heads: () if ON.get() is liar.machine else batch(heads)
+                Heads, "_next_batch", lambda heads: () if ON.get() is liar.machine else batch(heads)
             )
             falsify(monkeypatch, liar, behind)
             world.run(world.write(ledger))

@@ -25,7 +25,7 @@ _BY_PACKAGE: Final = {
     "twins.operations": "guard lifecycle parsed registry telemetry",
     "twins.series": "adding recordings",
     "segments": "columns scans",
-    "execution": "checks faults judge prepare results step transaction trees work",
+    "execution": "checks faults judge prepare results step transaction trees",
     "execution.rules": "book effects first_edition inputs memory rule_pass turn",
 }
 MODULES: Final = frozenset(

@@ -33,8 +33,7 @@ from twinledger.server.monitoring.clock_watch import ClockWatch
 from twinledger.server.monitoring.drain import Drain, lacking_majority
 from twinledger.server.monitoring.growth_watch import GrowthWatch
 from twinledger.server.monitoring.leader_watch import ClockAlarm, LeaderWatch
-from twinledger.server.monitoring.monitors import DiskWatch, Monitors
-from twinledger.server.monitoring.open_proposals import OpenProposals
+from twinledger.server.monitoring.monitors import DiskWatch, Monitors, OpenProposals
 from twinledger.server.monitoring.order_alarm import OrderAlarm
 from twinledger.server.monitoring.reachability import Reachability
 from twinledger.server.monitoring.readiness import Readiness

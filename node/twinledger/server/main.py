@@ -10,13 +10,14 @@ import faulthandler
 import gc
 import logging
 import signal
+import socket
 import sys
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from twinledger.core.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.core.ledger.catalogue.steps import fill_in
@@ -25,7 +26,6 @@ from twinledger.core.ledger.errors import Code, LedgerError, summary_of
 from twinledger.core.ledger.keys import check_library
 from twinledger.server.clock import machine_us
 from twinledger.server.configuration import load, variable_warnings
-from twinledger.server.listening.event_loop import EventLoop
 from twinledger.server.logs import JsonFormatter, configure_logs
 from twinledger.server.open_files import raise_limit
 from twinledger.server.remedies import commands_to_initialise, commands_to_mend
@@ -43,6 +43,10 @@ _SWITCH_INTERVAL_S: Final = 0.0005
 
 _GC_THRESHOLDS: Final = 5_000, 0, 80
 """With a few hundred transactions in flight, their objects are gone before a collection is due."""
+
+DRAIN_EVERY: Final = 4
+"""gRPC's socket is drained only every few turns, because each read hands over the interpreter."""
+_DRAIN_BYTES_MAX: Final = 4096
 
 EX_DATAERR: Final = 65
 EX_SOFTWARE: Final = 70
@@ -156,7 +160,7 @@ def _run_to_exit(start: Callable[[], Awaitable[RunningNode]], serve: Serve) -> L
         return _last_exit_of(error)
     except BaseExceptionGroup as group:
         logger.exception("the node failed")
-        return _last_exit_of(_first(group))
+        return _last_exit_of(_first_error(group))
     except Exception as error:
         logger.exception("the node failed")
         return _last_exit_of(error)
@@ -169,18 +173,18 @@ async def _run(start: Callable[[], Awaitable[RunningNode]], serve: Serve) -> Non
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
-    again = True
-    while again:
+    should_restart = True
+    while should_restart:
         node = await start()
         _freeze_garbage_collection()
         try:
             serve(node.ports)
-            again = await node.run_until(stop)
+            should_restart = await node.run_until(stop)
         finally:
             serve(None)
             await node.close()
             await await_calls()
-        if again:
+        if should_restart:
             gc.unfreeze()  # the closed node is garbage now
 
 
@@ -194,9 +198,9 @@ def _freeze_garbage_collection() -> None:
     gc.set_threshold(*_GC_THRESHOLDS)
 
 
-def _first(group: BaseExceptionGroup[BaseException]) -> BaseException:
+def _first_error(group: BaseExceptionGroup[BaseException]) -> BaseException:
     error = group.exceptions[0]
-    return _first(error) if isinstance(error, BaseExceptionGroup) else error
+    return _first_error(error) if isinstance(error, BaseExceptionGroup) else error
 
 
 def _last_exit_of(error: BaseException) -> LastExit:
@@ -226,3 +230,38 @@ def _report(last_exit: LastExit, node_id: str, commands: str) -> int:
         with suppress(OSError):  # the log may be on the disk that failed; the exit code remains
             sys.stderr.write(f"{text}\n")
     return int(last_exit.exit_code)
+
+
+class Draining:
+    """Wraps the reader of gRPC's wake-up socket, so that the socket cannot fill up.
+
+    gRPC's polling thread writes one byte to the socket for each event. At each turn the loop
+    handles all events but reads only one byte, so on a busy node the socket fills up. The thread
+    then blocks for some two hundred turns, no message passes meanwhile, and a leader is replaced.
+    """
+
+    def __init__(self, wake_ups: socket.socket, handle_events: Callable[[], object]) -> None:
+        """`handle_events` reads one byte, and handles the events of all bytes written so far."""
+        self._wake_ups = wake_ups
+        self._handle_events = handle_events
+        self._turns = 0
+
+    def __call__(self) -> None:
+        """Reads all bytes but the one that gRPC expects, and lets it handle its events."""
+        self._turns += 1
+        if self._turns % DRAIN_EVERY == 0:
+            surplus = len(self._wake_ups.recv(_DRAIN_BYTES_MAX, socket.MSG_PEEK)) - 1
+            if surplus > 0:
+                self._wake_ups.recv(surplus)
+        self._handle_events()
+
+
+class EventLoop(asyncio.SelectorEventLoop):
+    """The node's event loop. No other loop in the process may use gRPC."""
+
+    def add_reader(self, fd: Any, callback: Any, *args: Any) -> None:  # type: ignore[override]
+        """Registers a reader as asyncio does; that of gRPC is wrapped in `Draining`."""
+        name = getattr(getattr(callback, "func", None), "__name__", "")
+        if name == "_handle_events" and isinstance(fd, socket.socket) and not args:
+            callback = Draining(fd, callback)
+        super().add_reader(fd, callback, *args)

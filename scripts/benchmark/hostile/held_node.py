@@ -15,7 +15,7 @@ from typing import Final, TextIO
 from unittest.mock import patch
 
 from twinledger.server import main
-from twinledger.server.listening.event_loop import EventLoop
+from twinledger.server.main import EventLoop
 
 TURNS: Final = "loop.jsonl"
 _SHORTEST_S: Final = 0.001

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
 from twinledger.consensus import Entry, EntryKind
 from twinledger.core.consortium.identities import IdentityRecord
-from twinledger.core.execution.work import count_within_size
 from twinledger.core.ledger.block import EMPTY, BlockBody
 from twinledger.core.ledger.errors import LedgerError
 from twinledger.core.ledger.header import BlockHeader
@@ -68,7 +67,7 @@ class Block:
         The rest is never parsed: a leader that ignores the limits must not cost anybody time.
         """
         transactions = self.body.transactions
-        return transactions[: count_within_size(transactions, limits)]
+        return transactions[: _count_within_size(transactions, limits)]
 
 
 class Consumed(NamedTuple):
@@ -224,3 +223,15 @@ class Execution:
             self.header.state_root,
             self.header.consortium_hash,
         )
+
+
+def _count_within_size(transactions: Iterable[bytes], limits: Limits) -> int:
+    """Returns how many leading transactions fit a block's limits on number and bytes."""
+    count = size = 0
+    for raw in transactions:
+        # An oversized transaction is refused unparsed, and must not keep out those after it.
+        size += len(raw) if len(raw) <= limits.max_transaction_bytes else 0
+        if count == limits.max_block_transactions or size > limits.max_block_bytes:
+            break
+        count += 1
+    return count

@@ -47,7 +47,7 @@ class Transaction:
         expires_at_us: The last block time at which it may be executed.
         salt: 16 random bytes.
         operations: The parsed operations, in order.
-        work: The most that executing it costs (``execution.work``).
+        work: The most that executing it costs (``core.execution``).
         protocol: The first protocol version under which it is well-formed.
     """
 

@@ -46,7 +46,7 @@ class Limits:
     max_block_transactions: int = 2_000
     """Transactions in one block."""
     max_block_work: int = 400_000
-    """Microseconds that the transactions of one block take at most (``execution.work``)."""
+    """Microseconds that the transactions of one block take at most (``core.execution``)."""
     max_clock_lead_us: int = 10_000_000
     """How far an uncommitted block's time may lead a follower's clock; or lag without an alarm."""
 

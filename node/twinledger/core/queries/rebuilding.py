@@ -10,20 +10,20 @@ which keeps the samples of the corrected times.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.core.consortium.identities import IdentityRecord
 from twinledger.core.consortium.members import Consortium
 from twinledger.core.consortium.operations.context import Context
+from twinledger.core.ledger.canonical import encode
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.limits import WIDEST_LIMITS
 from twinledger.core.ledger.names import TwinId
 from twinledger.core.ledger.roles import Role
 from twinledger.core.ledger.state import Overlay
 from twinledger.core.ledger.untrusted import quoted
-from twinledger.core.queries.corrected_series import CorrectedSeries
 from twinledger.core.twins import tallies
 from twinledger.core.twins.change import encoded_origin
 from twinledger.core.twins.content.records import CONTENT_VERSIONS
@@ -37,6 +37,7 @@ from twinledger.core.twins.operations.telemetry import Record
 from twinledger.core.twins.reading import find_twin, load_twin
 from twinledger.core.twins.records import Origin, SeriesSpan, TwinRecord
 from twinledger.core.twins.rules.deciding import transaction_budget
+from twinledger.core.twins.series.corrections import Corrector, SampleChange
 from twinledger.core.twins.series.recounts import stored_value
 from twinledger.core.twins.series.totals import TOTALS
 from twinledger.core.twins.state_keys import series_key, twin_key
@@ -96,6 +97,52 @@ class SecondPassNeededError(Exception):
         self.corrected = corrected
 
 
+class _CorrectedSeries:
+    """Follows a series through its corrections, without its totals.
+
+    It keeps the samples of the times that get corrected, and only the span of all other samples.
+    """
+
+    def __init__(self, times_us: Collection[int]) -> None:
+        self._times_us = times_us
+        self._kept: dict[int, list[Any]] = {}
+        self._kept_count = 0
+        self._others: SeriesSpan | None = None
+
+    def add(self, times_us: Sequence[int], values: Sequence[Any]) -> None:
+        """Adds a batch of samples as it was recorded."""
+        others = []
+        for time_us, value in zip(times_us, values, strict=True):
+            if time_us in self._times_us:
+                self._kept.setdefault(time_us, []).append(value)
+                self._kept_count += 1
+            else:
+                others.append((time_us, value))
+        if others:
+            self._others = SeriesSpan.after(self._others, [at for at, _ in others], others[-1][1])
+
+    def correct(self, changes: Sequence[SampleChange]) -> SeriesSpan | None:
+        """Applies a correction, and returns the series with its last value as it was signed."""
+        corrector = Corrector(changes)
+        for time_us in {each.time_us for each in changes}:
+            before = self._kept.pop(time_us, [])
+            _, after = corrector.apply([time_us] * len(before), before)
+            self._kept_count -= len(before) - len(after)
+            if after:
+                self._kept[time_us] = after
+        others = self._others
+        if not self._kept:
+            return others
+        first_us, last_us = min(self._kept), max(self._kept)
+        kept = SeriesSpan(self._kept_count, first_us, last_us, encode(self._kept[last_us][-1]))
+        if others is None:
+            return kept
+        latest = kept if last_us > others.latest_us else others
+        return latest._replace(
+            samples=kept.samples + others.samples, earliest_us=min(first_us, others.earliest_us)
+        )
+
+
 class ByBlockTime:
     """A twin after the updates that were added so far. It is also the state that they run on.
 
@@ -106,7 +153,7 @@ class ByBlockTime:
 
     def __init__(self, twin_id: TwinId, corrected: CorrectedTimes | None = None) -> None:
         self._expected = corrected or {}
-        self._series = {name: CorrectedSeries(each) for name, each in self._expected.items()}
+        self._series = {name: _CorrectedSeries(each) for name, each in self._expected.items()}
         self._corrected: dict[str, set[int]] = {}
         self.models: dict[bytes, bytes | None] = {}
         self._twin_id = twin_id
@@ -160,8 +207,9 @@ class ByBlockTime:
 
     def check_corrections(self) -> None:
         """Raises SecondPassNeededError if it has met a correction that it did not expect."""
-        if any(not it <= self._expected.get(name, set()) for name, it in self._corrected.items()):
-            raise SecondPassNeededError(self._corrected)
+        for name, times_us in self._corrected.items():
+            if not times_us <= self._expected.get(name, set()):
+                raise SecondPassNeededError(self._corrected)
 
     def twin(self) -> Rebuilt | None:
         """Returns the twin, or None before its creation. Raises as `check_corrections`."""

@@ -3,16 +3,26 @@
 It reads twins from a state and applies operations to a draft of one. It never does I/O, reads a
 clock, checks signatures, or decides which operations belong together.
 
-Read in this order: ``records`` and ``state_keys`` (a twin in the state), ``reading``, ``tree`` and
-``tree_proof`` (a twin's Merkle tree), ``state_kinds`` (the table of all kinds of state, the
-consortium's too), ``access_rules``, ``policy`` and ``access`` (access control), ``change`` and
-``history`` (the part that all updates share), ``tallies`` (derived counts), ``numbers`` (ints and
-doubles), ``series/`` (totals and corrections), ``fleets`` (access rules for all twins of a model),
-``custody`` (who has a thing),
-``commands`` (requests to devices), ``content/`` (private properties and files), ``models/`` (the
-types of twins), ``operations/``, ``visibility`` (what one identity may read), ``rules/`` (rules
-that act by themselves), ``approvals`` and ``approval_ground`` (operations that wait for others) and
-``effects`` (the operations that those two generate).
+Read in this order:
+
+    records, state_keys, reading: a twin in the state.
+    state_kinds: the table of all kinds of state, the consortium's too.
+    tree, tree_proof: a twin's own Merkle tree.
+    access_rules, policy, fleets, access: access rules, where they are stored, and their decisions.
+    visibility: what one identity may read.
+    change, history, tallies: the steps that all updates share, and the counts that they keep.
+    operations/: the operations on twins.
+
+The features that operations act on:
+
+    models/, numbers: the types of twins, and how ints and doubles mix.
+    series/: the totals and corrections of samples.
+    content/, private/: private values and files, and private series.
+    commands: requests to devices.
+    custody: who has a twin's thing.
+    rules/: rules that act by themselves.
+    approvals, approval_ground: operations that wait for others, and what must not change meanwhile.
+    effects: the operations that rules and approvals generate.
 """
 
 import twinledger.compiled  # noqa: F401 - chooses the form of the modules in this package

@@ -16,6 +16,7 @@ import math
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import Executor
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -30,7 +31,6 @@ from twinledger.core.ledger.heads.checkpoint import Checkpoint, epoch_of
 from twinledger.core.ledger.heads.cosignature import Cosignature, cosign
 from twinledger.core.ledger.heads.evidence import SignedHead
 from twinledger.core.ledger.keys import MessageSigner
-from twinledger.server.certifying.pauses import Pauses
 from twinledger.server.certifying.queries import HeadQueries
 from twinledger.server.ordering.commit_notifier import CommitNotifier
 from twinledger.server.peers.bounds import COSIGNATURES_MAX
@@ -40,6 +40,7 @@ from twinledger.server.storage.folder.data_folder import Stores
 from twinledger.server.storage.heads.mark import HeadMark, SignedMark
 from twinledger.v1.peer_service_pb2 import CosignatureBatch, HeadCosignature
 
+PAUSE_S: Final = 0.2
 SAVE_S: Final = 0.2
 QUERY_S: Final = 1.0
 LATE_S: Final = 1.0
@@ -98,6 +99,37 @@ class HeadNetwork:
     """Returns the current leader, if it is known."""
 
 
+@dataclass(slots=True)
+class Pauses:
+    """The pause between two rounds of signing, which ends as soon as a caller waits.
+
+    A round costs a sync, a message to every peer and a check of their signatures, whether it covers
+    one head or thirty. So a node that has just signed pauses, unless a caller at some node waits
+    for a certificate (docs/design/node.md).
+    """
+
+    pause_s: float = PAUSE_S
+    _hurry_until_s: float = -math.inf
+    _ended: asyncio.Event = field(default_factory=asyncio.Event)
+
+    async def pause(self) -> None:
+        """Waits until the next round may begin."""
+        if asyncio.get_running_loop().time() >= self._hurry_until_s:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self.pause_s):
+                    await self._ended.wait()
+        self._ended.clear()
+
+    def end(self) -> None:
+        """Ends the current pause, or else the next: a round may be under way."""
+        self._ended.set()
+
+    def hurry(self) -> None:
+        """Ends the current pause, and leaves out those of the next `HURRY_S`."""
+        self._hurry_until_s = asyncio.get_running_loop().time() + HURRY_S
+        self.end()
+
+
 @dataclass(slots=True, kw_only=True)
 class Heads:
     """Signs, gathers and stores heads. Everything but the threads' work runs on the event loop."""
@@ -124,10 +156,10 @@ class Heads:
     _to_sign: asyncio.Event = field(default_factory=asyncio.Event)
     _to_check: asyncio.Event = field(default_factory=asyncio.Event)
     _to_save: asyncio.Event = field(default_factory=asyncio.Event)
-    _to_time: asyncio.Event = field(default_factory=asyncio.Event)
-    _again: bool = True
+    _head_is_waiting: asyncio.Event = field(default_factory=asyncio.Event)
+    _should_sign_again: bool = True
     """Whether to sign the newest head again. True at first: others may have waited for it."""
-    _quiet: bool = False
+    _was_idle: bool = False
     _newest: SignedHead | None = None
     _unsaved: Certificate | None = None
     _contrary: Certificate | None = None
@@ -162,16 +194,16 @@ class Heads:
     def executed(self, execution: Execution) -> None:
         """Called with each block after it was executed and stored."""
         leaf = execution.writes.get(CONSORTIUM_KEY)
-        following = None if leaf is None else self._following(leaf)
-        self._contrary = self.keeper.executed(execution.header_bytes, following).contrary
+        next_witnesses = None if leaf is None else self._next_witnesses(leaf)
+        self._contrary = self.keeper.executed(execution.header_bytes, next_witnesses).contrary
         size = self.keeper.own.size
         if self._waiting is None:
             self._waiting = size, time.monotonic()
-            self._to_time.set()
+            self._head_is_waiting.set()
         self._to_sign.set()
-        if following is not None or size - self.keeper.signing.signed_size == MAX_BATCH // 2:
+        if next_witnesses is not None or size - self.keeper.signing.signed_size == MAX_BATCH // 2:
             self.pauses.end()  # of more than a batch only the newest head would be signed
-        if following or self._contrary or any(self.keeper.gathering.claims(size)):
+        if next_witnesses or self._contrary or any(self.keeper.gathering.claims(size)):
             self._to_check.set()
 
     def written(self) -> None:
@@ -200,7 +232,7 @@ class Heads:
             group.create_task(self._sign_always(), name="signing heads")
             group.create_task(self._hurry_when_wanted(), name="heads that are waited for")
             group.create_task(self._check_always(), name="checking heads")
-            group.create_task(self._keep_fresh(), name="heads when idle")
+            group.create_task(self._sign_while_idle(), name="heads when idle")
             group.create_task(self._ask_always(), name="asking about heads")
             group.create_task(self._save_always(), name="saving heads")
             group.create_task(self._bypass_when_late(), name="heads that are late")
@@ -226,7 +258,7 @@ class Heads:
         while True:
             await self._to_sign.wait()
             self._to_sign.clear()
-            while batch := self._batch():
+            while batch := self._next_batch():
                 cosigned = await loop.run_in_executor(self.threads.signing, self._sign, batch)
                 await self._distribute(cosigned)
                 await self.pauses.pause()
@@ -245,12 +277,12 @@ class Heads:
         self.pauses.hurry()
         self.network.transport.announce_at_once()
 
-    def _batch(self) -> tuple[Checkpoint, ...]:
+    def _next_batch(self) -> tuple[Checkpoint, ...]:
         if not self.signs:
             return ()
         signing, durable = self.keeper.signing, self.stores.log.last_index() + 1
         batch = signing.batch(durable, self.keeper.gathering.barrier)
-        again, self._again = self._again, False
+        again, self._should_sign_again = self._should_sign_again, False
         return batch or (signing.again(durable) if again else ())
 
     def _sign(self, batch: Sequence[Checkpoint]) -> Cosigned:
@@ -265,7 +297,7 @@ class Heads:
 
     async def _distribute(self, cosigned: Cosigned) -> None:
         findings = self.keeper.signed(cosigned, self.witness.signer.public_key)
-        self._newest, self._quiet = SignedHead(*cosigned[-1]), False
+        self._newest, self._was_idle = SignedHead(*cosigned[-1]), False
         messages = [encode_head(SignedHead(*each)) for each in cosigned]
         for peer in self._recipients([head.size for head, _ in cosigned]):
             peer.cosign(messages)
@@ -294,10 +326,10 @@ class Heads:
         """Bypasses the leader whenever this node's heads wait too long for a certificate."""
         while True:
             if self._waiting is None:
-                self._to_time.clear()
-                await self._to_time.wait()
+                self._head_is_waiting.clear()
+                await self._head_is_waiting.wait()
             await asyncio.sleep(min(SAVE_S, self.late_s))
-            if self._waits_for(self.late_s):
+            if self._has_waited(self.late_s):
                 self._bypass_leader()
 
     def _bypass_leader(self) -> None:
@@ -364,14 +396,14 @@ class Heads:
 
     # Periodic work.
 
-    async def _keep_fresh(self) -> None:
+    async def _sign_while_idle(self) -> None:
         while True:
             await asyncio.sleep(self.sign_again_s)
             self.keeper.idle()
             # Passed on so that both heads of a double signer reach one node.
             held = self.keeper.suspicions.heads
             self._pass_on([head for head in held if head.cosignature.name != self.witness.name])
-            self._again, self._quiet = self._quiet, True
+            self._should_sign_again, self._was_idle = self._was_idle, True
             self._idle_periods += 1
             if self._idle_periods > IDLE_PERIODS:
                 self._bypass_leader()
@@ -385,7 +417,7 @@ class Heads:
             async for certificate in self.network.queries.missed(self.keeper.gathering):
                 await self._apply(self.keeper.learned(certificate))
                 self._to_check.set()
-            await self._ask()
+            await self._ask_about_suspicions()
 
     def _pass_on(self, heads: Sequence[SignedHead]) -> None:
         """Sends other witnesses' cosignatures to all peers."""
@@ -393,7 +425,7 @@ class Heads:
         for peer in self.network.transport.peers.values():
             peer.cosign(messages)
 
-    async def _ask(self) -> None:
+    async def _ask_about_suspicions(self) -> None:
         for question in self.keeper.suspicions.questions():
             async for root_within, path in self.network.queries.answers(question):
                 evidence = self.keeper.answered(question, root_within, path)
@@ -429,14 +461,14 @@ class Heads:
     @property
     def certification_waits(self) -> bool:
         """Whether a block has been waiting for its certificate for more than ``LAG_S``."""
-        return self._waits_for(LAG_S)
+        return self._has_waited(LAG_S)
 
     @property
     def late_height(self) -> int | None:
         """The height that waits for its certificate; None unless it is late."""
-        return self._waiting[0] - 1 if self._waiting and self._waits_for(self.late_s) else None
+        return self._waiting[0] - 1 if self._waiting and self._has_waited(self.late_s) else None
 
-    def _waits_for(self, seconds: float) -> bool:
+    def _has_waited(self, seconds: float) -> bool:
         return self._waiting is not None and time.monotonic() - self._waiting[1] > seconds
 
     def _is_own(self, mark: SignedMark) -> bool:
@@ -445,7 +477,7 @@ class Heads:
     def _witness_of(self, node_id: NodeId) -> str:
         return self.keeper.gathering.name_of_node(node_id)
 
-    def _following(self, leaf: bytes) -> WitnessSet | None:
+    def _next_witnesses(self, leaf: bytes) -> WitnessSet | None:
         consortium = Consortium.decode(leaf)
         if consortium.epoch != epoch_of(self.keeper.own.origin):
             self._epoch_over = True  # the node is reopened with the new epoch's witnesses

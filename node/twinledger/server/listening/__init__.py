@@ -1,9 +1,12 @@
 """The node's listening ports, and their defence against floods of connections and bytes.
 
-It works on sockets and connections. It never looks into a call: that is the job of `calls`.
+It works on sockets and connections. It never looks into a call; `calls` does that.
 
-Read in this order: `ports` (the gRPC servers, and how their credentials change), `connections`
-(which connections are closed, and why), `activity` (when they are inspected), `ban_list` (the
-kernel filter for flooding addresses), `channelz` (which node floods). `event_loop` keeps gRPC's
-events flowing on a busy node.
+Read in this order:
+
+    ports: the gRPC servers, and how their credentials change.
+    connections: decides which connections are closed.
+    activity: decides when the connections are inspected.
+    ban_list: the kernel's filter for flooding addresses.
+    channelz: finds the node behind a flooding connection.
 """

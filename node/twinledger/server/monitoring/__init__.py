@@ -2,9 +2,14 @@
 
 Nothing here changes agreed state. It logs warnings, refuses new writes, or moves leadership.
 
-Read in this order: ``order_alarm`` and ``certification_alarm`` (signs of a bad leader),
-``leader_watch`` (replaces that leader), ``clock_watch`` and ``validity`` (wrong clocks, an expiring
-transport certificate), ``drain`` (leadership transfer and draining), ``shutting_out``,
-``reachability`` (whether peers reach it), ``open_proposals``, ``monitors`` (all, and the disk),
-``readiness`` (for health checks), ``growth_watch`` (how fast the disk fills, and by whom).
+Read in this order:
+
+    monitors: runs the periodic checks, and itself watches the disk and the open proposals.
+    leader_watch: replaces a bad leader, on the signs of `order_alarm` and `certification_alarm`.
+    clock_watch: warns of wrong clocks.
+    validity: warns before the transport certificate expires.
+    reachability: finds out whether the peers reach this node.
+    growth_watch: measures how fast the disk fills, and who fills it.
+    readiness: answers health checks.
+    drain, shutting_out: the operator's controls, to hand over leadership and to refuse a peer.
 """

@@ -1,6 +1,6 @@
 """Reports machines whose clocks are wrong.
 
-Nodes mostly use their common time (``node.clock``). A wrong clock should still be corrected: it
+Nodes mostly use their common time (``server.clock``). A wrong clock should still be corrected: it
 does not contribute to the common time, and one more wrong clock may leave no majority.
 """
 

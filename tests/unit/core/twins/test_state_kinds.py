@@ -45,7 +45,7 @@ from twinledger.core.twins.state_kinds import (
     leaf_records,
 )
 from twinledger.core.twins.tree import leaf_salt
-from twinledger.server.certifying.state_difference import state_difference
+from twinledger.server.certifying.divergence import state_difference
 from twinledger.server.services.rendering import twin_message
 from twinledger.server.storage.chain.proofs import ChainProofs
 from twinledger.server.storage.chain.reader import NoBodies

@@ -12,8 +12,7 @@ from typing import Any
 
 from tests.support.consortium.witnesses import Honest, header, key_of, name_of, witnesses
 from twinledger.consensus import NodeId
-from twinledger.server.certifying.heads import HeadNetwork, Heads, HeadThreads, OwnWitness
-from twinledger.server.certifying.pauses import Pauses
+from twinledger.server.certifying.heads import HeadNetwork, Heads, HeadThreads, OwnWitness, Pauses
 from twinledger.server.ordering.commit_notifier import CommitNotifier
 from twinledger.v1.peer_service_pb2 import CosignatureBatch, HeadCosignature
 

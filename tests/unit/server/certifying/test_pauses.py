@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 from tests.support.walks.virtual_time import virtual_time
 from tests.unit.server.certifying.heads_network import Network
 from twinledger.core.consortium.heads.signing import MAX_BATCH
-from twinledger.server.certifying.pauses import PAUSE_S, Pauses
+from twinledger.server.certifying.heads import PAUSE_S, Pauses
 from twinledger.server.peers.coalescing import HURRY_S
 
 ROUND = 4 * 3

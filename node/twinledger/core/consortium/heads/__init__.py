@@ -7,7 +7,7 @@ become evidence against that key.
 This package never does I/O, reads a clock or waits. Its inputs are executed headers, received
 cosignatures, the results of signature checks, and the time. Its outputs say what to sign, check,
 request and store. Signature checks are plain values that any thread can run. The driver is
-``node.certifying.heads``.
+``server.certifying.heads``.
 
 Read in this order: ``own_heads`` (the heads that this node executed), ``signing`` (the signing
 rule), ``claims`` (unchecked cosignatures), ``gathering`` (from cosignatures to certificates),

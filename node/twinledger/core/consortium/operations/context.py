@@ -15,7 +15,7 @@ from twinledger.core.ledger.transaction import TransactionId
 
 
 class WorkBudget(Protocol):
-    """Counts the work of a transaction that does not follow from its bytes (``execution.work``)."""
+    """Counts the work of a transaction that does not follow from its bytes (``core.execution``)."""
 
     def charge(self, work: int) -> None:
         """Counts work, or raises a LedgerError if there is too much."""

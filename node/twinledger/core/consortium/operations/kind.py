@@ -32,7 +32,7 @@ class OperationKind[M: Message, V]:
             message itself.
         apply: Checks the operation against the state, changes the state and returns the event. If
             it raises, the changes of the whole transaction are dropped.
-        work: The most that it costs, in the microseconds of ``execution.work``.
+        work: The most that it costs, in the microseconds of ``core.execution``.
         may_end_keys: Whether it may change an existing identity, or leave a key unable to sign.
             A block then forgets the authors that it has read and checks them again, and the SDK
             expects that its own key may be refused.

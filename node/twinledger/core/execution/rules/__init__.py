@@ -1,7 +1,13 @@
-"""The execution of rules after a transaction; ``docs/formats``, "Rules", specifies it.
+"""Runs the rules after a transaction, as ``docs/formats`` specifies under "Rules".
 
-Read ``rule_pass`` first: it has the order of everything. ``book`` finds the rules that bind a twin,
-``inputs`` reads a twin with a rule's rights, ``turn`` and ``first_edition`` show a twin to a `when`
-of either edition, ``memory`` keeps what it remembers, and ``effects`` applies what rules do. The
-decisions themselves are in ``twins.rules``.
+The decisions themselves are in ``twins.rules``.
+
+Read in this order:
+
+    rule_pass: the order in which everything happens.
+    book: finds the rules that bind a twin.
+    inputs: reads a twin with a rule's rights.
+    turn, first_edition: evaluate a `when` of the second or the first edition for one twin.
+    memory: stores what a rule remembers of a twin.
+    effects: applies what the rules do.
 """

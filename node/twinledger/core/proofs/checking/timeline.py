@@ -1,12 +1,14 @@
 """The timeline of a case: its operations, values, links and corrections, in the order of dates.
 
-An entry's date is its author's word, and its block is the ledger's: `ordering` compares the two.
+An entry's date is only its author's claim, but the ledger vouches for its block. `_compare_dates`
+marks the entries for which the two disagree.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
+from itertools import groupby
 from math import isfinite
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
@@ -17,8 +19,8 @@ from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.header import BlockHeader
 from twinledger.core.ledger.json_form import value_from_json, value_to_json
 from twinledger.core.ledger.limits import Limits
+from twinledger.core.ledger.names import is_rule_version
 from twinledger.core.ledger.receipt import EventKind
-from twinledger.core.proofs.checking.ordering import compare_dates
 from twinledger.core.proofs.wording.catalogue import describe, say, sentences
 from twinledger.core.proofs.wording.shapes import of_entry
 from twinledger.core.twins.effects import Applied
@@ -41,6 +43,7 @@ _KINDS: Final = {
 _STATUSES: Final = ("string_value", "bool_value")
 """The values that no chart can show, such as "failed"."""
 
+_date_of, _height_of = itemgetter("time_us"), itemgetter("height")
 Facts = dict[str, Any]
 _Write = tuple[str, str, str, tuple[str, ...]]
 """A twin, the top of a property's path or a link, a transaction's id, and the authors."""
@@ -75,7 +78,7 @@ def timeline_and_links(
     entries.sort(key=itemgetter("height"))
     links = _links(subject, entries, states)
     entries.sort(key=itemgetter("time_us"))
-    compare_dates(entries)
+    _compare_dates(entries)
     timeline = [{**each, "remarks": sentences("remarks", of_entry(each))} for each in entries]
     return {"timeline": timeline, "links": links}
 
@@ -244,3 +247,82 @@ def _links(subject: str, entries: Sequence[Facts], states: Sequence[Facts]) -> l
 
 def _authorship(entry: Facts) -> Facts:
     return {key: entry[key] for key in ("authors", "time_us", "height")}
+
+
+# Dates against the order of recording.
+
+
+def _compare_dates(timeline: Sequence[Facts]) -> None:
+    """Adds `later_than`, `recorded_first` and `after_alarms` to entries that are sorted by date.
+
+    Any entry may record a failure, so all kinds are compared, however small the gap. An alarm is
+    compared with the entries of every twin, because the failure may be that of a part. Any other
+    entry is compared with those of its own twin.
+    """
+    _mark_late(timeline)
+    for entry in timeline:
+        is_in_order = entry["kind"] == "alarm" and not entry["later_than"]
+        entry["recorded_first"] = is_in_order and _date_of(entry) < _date_of(timeline[-1])
+    _excuse_arrivals(timeline)
+    _mark_consequences(timeline)
+
+
+def _excuse_arrivals(timeline: Sequence[Facts]) -> None:
+    """Does not call a rule's entry late merely because a creation or a sale was recorded before it.
+
+    A data logger is often read only when its shipment arrives.
+    """
+    others = [each for each in timeline if each["kind"] not in ("creation", "transfer")]
+    copies = [dict(entry) for entry in others]
+    _mark_late(copies)
+    for entry, copy in zip(others, copies, strict=True):
+        if any(map(is_rule_version, entry["authors"])):
+            entry["later_than"] = copy["later_than"]
+
+
+def _mark_late(timeline: Sequence[Facts]) -> None:
+    """Sets `later_than` to the latest-dated entry of an earlier block, if that has a later date.
+
+    If there is none, an alarm is also compared with the entries of its own block.
+    """
+    earlier: list[Facts] = []
+    of_twins: dict[str, list[Facts]] = {}
+    for _, group in groupby(sorted(timeline, key=_height_of), key=_height_of):
+        block = list(group)
+        latest = max(block, key=_lateness)
+        for entry in block:
+            is_alarm = entry["kind"] == "alarm"
+            candidates = [*earlier, latest] if is_alarm else of_twins.get(entry["twin"], [])
+            later = (_reference(each) for each in candidates if _date_of(each) > _date_of(entry))
+            entry["later_than"] = next(later, None)
+        earlier = [max([*earlier, latest], key=_lateness)]
+        for entry in block:
+            candidates = [*of_twins.get(entry["twin"], []), entry]
+            of_twins[entry["twin"]] = [max(candidates, key=_lateness)]
+
+
+def _lateness(entry: Facts) -> tuple[int, bool]:
+    """Of entries with one date, an alarm or a status is the one to name."""
+    return _date_of(entry), entry["kind"] == "alarm" or entry.get("is_status", False)
+
+
+def _mark_consequences(timeline: Sequence[Facts]) -> None:
+    """Sets `after_alarms` to the first and last alarm since a series' or property's last entry."""
+    alarms: dict[str, list[Facts]] = {}
+    passed: dict[tuple[str, str, str], int] = {}
+    for entry in timeline:
+        own, entry["after_alarms"] = alarms.setdefault(entry["twin"], []), []
+        if entry["kind"] == "alarm":
+            own.append(entry)
+        elif entry["kind"] in ("sample", "value"):
+            key = entry["twin"], entry["kind"], entry["name"]
+            start, end = passed.get(key, 0), bisect_left(own, _date_of(entry), key=_date_of)
+            passed[key] = end
+            # Of "degraded" and then "failed", either may be the failure.
+            if start < end or (end and entry.get("is_status")):
+                indexes = sorted({min(start, end - 1), end - 1})
+                entry["after_alarms"] = [_reference(own[each]) for each in indexes]
+
+
+def _reference(entry: Facts) -> Facts:
+    return {key: entry[key] for key in ("kind", "twin", "name", "time_us", "height")}

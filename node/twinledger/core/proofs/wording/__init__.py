@@ -3,9 +3,13 @@
 A sentence says only what the bundle proves. Names and values are chosen by whoever signs a
 transaction, so they enter a sentence only through ``phrases``.
 
-The sentences are in the folder ``sentences``, which the TypeScript verifier uses too: see
-docs/architecture/sentences.md. Then read ``templates`` (which parses them), ``catalogue`` (which
-fills them in), ``functions`` and ``phrases`` (what they can call), and ``shapes`` (their data).
-``summaries``, ``entries`` and ``overviews`` choose what is said of a claim. ``proposals``,
-``clauses``, ``units`` and ``catalogue.describe`` also serve the rest of the program.
+Read in this order:
+
+    sentences/: the templates, which TypeScript uses too. See docs/architecture/sentences.md.
+    templates, catalogue: parse the templates, and fill them in.
+    functions, phrases: what a template can call.
+    shapes: the data that a template reads.
+    summaries, overviews: choose what is said of a claim.
+    proposals, clauses, units: the words for a proposal, a rule's condition and a unit.
+    rule_terms: says what an owner agrees to by accepting a rule.
 """

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
@@ -14,7 +14,6 @@ from twinledger.core.ledger.transaction import operation_messages, transaction_i
 from twinledger.core.proofs import claims, signed_transactions
 from twinledger.core.proofs.wording import shapes
 from twinledger.core.proofs.wording.catalogue import sentences
-from twinledger.core.proofs.wording.entries import weighty
 from twinledger.core.proofs.wording.functions import Shape
 from twinledger.core.proofs.wording.shapes import Facts, twin_leaves
 from twinledger.core.twins import state_kinds
@@ -23,6 +22,9 @@ from twinledger.core.twins.effects import EffectRecord
 from twinledger.core.twins.models import ModelRecord, read_model
 from twinledger.core.twins.models.describing import own_parts
 from twinledger.core.twins.models.records import MODELS
+
+_ENTRIES_MAX: Final = 5
+_ALARM_NAMES_MAX: Final = 3
 
 
 def summarize(claim: claims.Claim, header: BlockHeader, facts: Facts) -> list[str]:
@@ -60,9 +62,9 @@ def _transaction(signed: Any) -> Shape:
 
 
 def _effect(raw: bytes) -> Shape:
-    it = EffectRecord.decode(raw)
-    fields = {name: getattr(it, name) for name in ("id", "cause_id", "authors", "approval")}
-    return fields | {"operation": it.operation()}
+    effect = EffectRecord.decode(raw)
+    fields = {name: getattr(effect, name) for name in ("id", "cause_id", "authors", "approval")}
+    return fields | {"operation": effect.operation()}
 
 
 def _transactions(claim: claims.TransactionsClaim, _: Facts) -> Shape:
@@ -119,7 +121,42 @@ def _updates(claim: claims.HistoryClaim) -> Iterator[Shape]:
 
 def _case(_: claims.CaseClaim, facts: Facts) -> Shape:
     case = shapes.of_case(facts)
-    return case | weighty([each for each in case["timeline"] if each["twin"] == case["id"]])
+    timeline = [entry for entry in case["timeline"] if entry["twin"] == case["id"]]
+    ranked = _rank_entries(timeline)
+    return case | {
+        "ranked": [timeline[index] for index in ranked],
+        "chosen": [timeline[index] for index in sorted(ranked[:_ENTRIES_MAX])],
+    }
+
+
+def _rank_entries(timeline: Sequence[Facts]) -> list[int]:
+    """Returns the indexes of the entries that a summary may mention, the most important first.
+
+    The newest alarm of each name leads, so that an alarm that repeats does not hide another.
+    """
+    newest_alarms = {
+        entry["name"]: index for index, entry in enumerate(timeline) if entry["kind"] == "alarm"
+    }
+    leading = sorted(newest_alarms.values())[-_ALARM_NAMES_MAX:]
+    outcomes = [index for index, entry in enumerate(timeline) if _is_outcome(entry)]
+    # The first outcome after the alarms is the failure; later ones may be its repair.
+    leading += [index for index in outcomes if index > leading[-1]][:1]
+    ranks = {}
+    for index, entry in enumerate(timeline):
+        if index in leading:
+            ranks[index] = 0
+        elif entry["kind"] in ("closing", "transfer", "retirement") or _is_outcome(entry):
+            ranks[index] = 1
+        elif entry["kind"] == "alarm":
+            ranks[index] = 2
+        elif entry["kind"] == "sample" or (entry["after_alarms"] and not outcomes):
+            ranks[index] = 3
+    return sorted(ranks, key=lambda index: (ranks[index], -index))
+
+
+def _is_outcome(entry: Facts) -> bool:
+    """Returns whether an entry may be what an alarm warned of."""
+    return bool(entry["after_alarms"]) and (entry["kind"] == "sample" or entry["is_status"])
 
 
 def _false_seal(_: claims.FalseSealClaim, facts: Facts) -> Shape:

@@ -1,16 +1,34 @@
 """Rules that act by themselves: their expressions, their definitions and their records.
 
-Expressions are a subset of CEL, specified in ``docs/formats``, "Rules". Read ``operands`` (values,
-failures and steps), ``operators`` and ``conversions`` (what the functions do), ``functions`` (their
-table), ``expressions`` (the checked tree) and ``evaluating``.
+Expressions are a subset of CEL, specified in ``docs/formats`` under "Rules". ``execution.rules``
+runs the rules.
 
-Rules are made of them. Read ``definitions`` (a rule), ``well_formed`` (its checks), ``records``
-(rules in the state), ``deciding`` (whether one acts) and ``planning`` (its operations). The second
-edition adds ``binding`` (subtypes and terms), ``moments`` (every sample), ``requiring``,
-``watching`` (time) and ``progress`` (what it remembers). Protocol 3 adds ``old_data`` (what a
-firing leaves out), ``support`` (how old its cause is), ``mending`` (corrections under a
-`require`), and ``protection`` (what only its parties may change).
-``execution.rules`` runs them.
-Only readers need ``printing`` (a rule as text), ``listing`` (the records that describe one) and
-``needs`` (the rights that it uses).
+Read in this order:
+
+    definitions, well_formed, records: a rule, its checks, and its records in the state.
+    deciding, planning: whether a rule acts, and the operations that it then generates.
+
+Expressions:
+
+    expressions, evaluating: the checked syntax tree, and its evaluation.
+    operands: values, failures, and the steps that they cost.
+    functions, operators, conversions: the table of functions, and what they do.
+
+The second edition adds:
+
+    binding: the rules that bind a twin, through subtypes and terms.
+    moments: a twin at every sample of a transaction.
+    requiring, watching: the decisions of a `require` and of a `when`.
+    progress: what a rule remembers of a twin.
+
+Protocol 3 adds:
+
+    old_data, support: what a firing leaves out, and how old its cause is.
+    mending: corrections under a `require`.
+    protection: what only a rule's parties together may change.
+
+Only readers need:
+
+    printing, listing: a rule as text, and the records that describe it.
+    needs: the permissions that a rule uses on twins.
 """

@@ -51,7 +51,7 @@ Read: TypeAlias = Callable[[str], object]
 
 @final
 class Budget:
-    """The work that a transaction may cause through the state, in the unit of `execution.work`."""
+    """The work that a transaction may cause through the state, in the unit of `core.execution`."""
 
     __slots__ = ("is_spent", "limit", "used")
 

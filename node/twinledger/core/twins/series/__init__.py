@@ -2,8 +2,12 @@
 
 Samples themselves stay in their blocks. The operations are in ``twins.operations``.
 
-Read in this order: ``totals`` (by hour, day and month), ``adding`` (what a sample does to them),
-``range_totals`` (their sums), ``corrections`` (replaced and withdrawn samples), ``recounts`` (the
-totals of an hour after them) and ``rollup`` (its day, its month and its neighbours).
-``recordings`` repeats the writes of samples for a mirror.
+Read in this order:
+
+    totals: the totals of an hour, a day and a month.
+    adding: adds samples to them.
+    range_totals: sums them over a period.
+    corrections: replaced and withdrawn samples.
+    recounts, rollup: the totals of a corrected hour, and then of its day, month and neighbours.
+    recordings: repeats the writes of samples, for a mirror.
 """

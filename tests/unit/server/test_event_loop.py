@@ -4,11 +4,11 @@ import socket
 import subprocess
 import sys
 
-from twinledger.server.listening.event_loop import DRAIN_EVERY, Draining
+from twinledger.server.main import DRAIN_EVERY, Draining
 
 READERS = """
 import asyncio, grpc
-from twinledger.server.listening.event_loop import EventLoop
+from twinledger.server.main import EventLoop
 
 def add_reader(loop, fd, callback):
     print(type(callback).__name__)
