@@ -234,7 +234,11 @@ def opening_term(recovery: RecoveryFile) -> Term:
 
 def opened_nodes(recovery: RecoveryFile) -> Nodes:
     """Returns the nodes that begin an epoch, with their members."""
-    return [(each.member.name, node) for each in recovery.members for node in each.member.nodes]
+    return [
+        (join_file.member.name, node)
+        for join_file in recovery.members
+        for node in join_file.member.nodes
+    ]
 
 
 def _record_of(

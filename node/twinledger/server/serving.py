@@ -194,7 +194,7 @@ class Ports:
     @property
     def bound(self) -> dict[str, list[str]]:
         """The addresses at which each port listens, after its name was resolved."""
-        return {each.name: each.addresses for each in self.connections.ports}
+        return {port.name: port.addresses for port in self.connections.ports}
 
     def credentials_changed(self) -> None:
         """Notes that the node records or this node's own certificates have changed."""

@@ -1,5 +1,6 @@
 """ContentService of one real node, called through the bare stubs."""
 
+import asyncio
 import os
 import queue
 import time
@@ -18,9 +19,11 @@ from twinledger.client import operations as op
 from twinledger.core.ledger.canonical import encode
 from twinledger.core.ledger.content.header import CHUNK_BYTES, Header, commitment, in_chunks
 from twinledger.core.ledger.content.reference import Reference, Staged
+from twinledger.core.ledger.content.statement import Statement
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.limits import DAY_US
 from twinledger.core.ledger.names import TwinId
-from twinledger.server.replication import holdings
+from twinledger.server.replication import holdings, replicator
 from twinledger.v1 import content_service_pb2 as pb
 from twinledger.v1 import model_pb2, operator_service_pb2
 from twinledger.v1.content_service_pb2_grpc import ContentServiceStub
@@ -191,3 +194,36 @@ def test_a_full_quota_is_an_alarm_in_the_status_and_stops_nothing_else(node):
     warnings = OperatorServiceStub(node.channel).GetStatus(request, timeout=60).warnings
     assert any("quota" in warning for warning in warnings)
     Version.of(node, "file/small", b"small").store()
+
+
+def test_no_statement_confirms_an_erasure_while_the_disk_keeps_the_bytes(node, monkeypatch):
+    version = Version.of(node, "file/stuck", b"secret").store()
+    store, reference = node.node.components.holdings.store, version.staged.reference
+
+    def destroyed() -> int:
+        request = pb.GetContentStatusRequest(twin_id=PUMP, path=reference.path)
+        [answer] = version.stub.GetContentStatus(request, timeout=60).holders
+        return Statement.decode(answer.statement.body).destroyed
+
+    def refuse(*_: object, **__: object) -> bool:
+        raise LedgerError(Code.CONTENT_UNAVAILABLE)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(store, "destroy", refuse)
+        version.erase()
+        assert destroyed() == 0
+        assert store.has(reference)
+    assert destroyed() > 0
+    assert store.find(reference) is None
+
+
+def test_the_scrub_finds_a_damaged_chunk_that_nobody_has_read(node, monkeypatch):
+    version = Version.of(node, "file/rotting", bytes(4096)).store()
+    components, reference = node.node.components, version.staged.reference
+    path = components.holdings.store._files(reference).complete
+    stored = path.read_bytes()
+    path.write_bytes(stored[:-1] + bytes([stored[-1] ^ 1]))
+    monkeypatch.setattr(replicator, "SCRUB_BYTES_PER_S", 1 << 40)
+    scrub = components.transfers.policy.replicator.scrub()
+    asyncio.run_coroutine_threadsafe(scrub, node.loop).result(60)
+    assert components.transfers.held.damaged == {reference}

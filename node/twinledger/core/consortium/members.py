@@ -188,7 +188,7 @@ def _read_members(entries: dict[str, CanonicalValue]) -> tuple[Member, ...]:
 def _read_leaving(value: object) -> tuple[tuple[MemberName, Node], ...]:
     if not isinstance(value, dict) or not value:
         raise record_damaged()
-    return tuple(_read_leaver(node_id, each) for node_id, each in value.items())
+    return tuple(_read_leaver(node_id, leaver) for node_id, leaver in value.items())
 
 
 def _read_leaver(node_id: str, value: object) -> tuple[MemberName, Node]:
@@ -200,7 +200,7 @@ def _read_leaver(node_id: str, value: object) -> tuple[MemberName, Node]:
 
 
 def _read_grants(value: object) -> tuple[tuple[str, MemberName], ...]:
-    if not isinstance(value, dict) or {type(each) for each in value.values()} != {str}:
+    if not isinstance(value, dict) or {type(item) for item in value.values()} != {str}:
         raise record_damaged()
     return tuple(sorted(value.items()))
 

@@ -60,7 +60,7 @@ def check_signers(
         LedgerError: UNKNOWN_SIGNER, IDENTITY_REVOKED or IDENTITY_NOT_VALID.
     """
     records = {} if known is None else known
-    return tuple([_check_signer(each, state, time_us, records) for each in transaction.authors])
+    return tuple([_check_signer(author, state, time_us, records) for author in transaction.authors])
 
 
 def _check_signer(

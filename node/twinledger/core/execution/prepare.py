@@ -50,7 +50,7 @@ def prepare_all(raws: Sequence[bytes], limits: Limits, chain_id: bytes) -> list[
     and displaces the parser from the processor's caches, so alternating the two makes both slower.
     """
     parsed = [_parsed(raw, limits) for raw in raws]
-    return [_verified(each, chain_id) for each in parsed]
+    return [_verified(item, chain_id) for item in parsed]
 
 
 def _parsed(raw: bytes, limits: Limits) -> Prepared:

@@ -61,7 +61,7 @@ class LedgerError(Exception):
     def next_step(self) -> str:
         """A sentence that advises the reader on the next step."""
         entry = CATALOGUE[self.code]
-        advice = next((it for it in entry.cases if it.name == self.fields.get("case")), entry)
+        advice = next((case for case in entry.cases if case.name == self.fields.get("case")), entry)
         return self._next_step or advice.next_step
 
     @property

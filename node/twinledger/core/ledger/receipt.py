@@ -204,7 +204,7 @@ def encode_receipt(
     transaction_id: bytes, outcome: Outcome, events: list[Event], effects: Sequence[bytes] = ()
 ) -> bytes:
     """Returns the canonical receipt with these fields."""
-    items = [_event_items(each) for each in events]
+    items = [_event_items(event) for event in events]
     if effects:
         return encode([FORMAT, transaction_id, str(outcome), items, list(effects)])
     return encode([FORMAT, transaction_id, str(outcome), items])
@@ -319,7 +319,7 @@ def firing_event(rule: str, twin_id: str, related_id: str = "", *, failed: bool)
 
 def firings(events: Sequence[Event], refusals: Iterable[Refusal] = ()) -> list[Firing]:
     """Returns the firings among a receipt's events, with reasons from that receipt's refusals."""
-    reasons = {each.failed_operation: (each.code, each.detail) for each in refusals}
+    reasons = {refusal.failed_operation: (refusal.code, refusal.detail) for refusal in refusals}
     starts = [position for position, event in enumerate(events) if event.kind in RULE_KINDS]
     result: list[Firing] = []
     for start, end in zip(starts, [*starts[1:], len(events)], strict=False):
@@ -341,8 +341,8 @@ def stored_detail(text: str) -> str:
 def refusals_by_index(refusals: Iterable[Refusal]) -> dict[int, list[Refusal]]:
     """Returns a block's refusals by the positions of their transactions."""
     grouped: dict[int, list[Refusal]] = {}
-    for each in refusals:
-        grouped.setdefault(each.index, []).append(each)
+    for refusal in refusals:
+        grouped.setdefault(refusal.index, []).append(refusal)
     return grouped
 
 
@@ -351,13 +351,13 @@ def encode_refusals(refusals: Iterable[Refusal]) -> bytes:
     return encode(
         [
             [
-                each.index,
-                each.code,
-                NO_OPERATION if each.failed_operation is None else each.failed_operation,
-                each.author,
-                each.detail,
+                refusal.index,
+                refusal.code,
+                NO_OPERATION if refusal.failed_operation is None else refusal.failed_operation,
+                refusal.author,
+                refusal.detail,
             ]
-            for each in refusals
+            for refusal in refusals
         ]
     )
 
@@ -406,7 +406,7 @@ def _decode_effects(field: CanonicalValue, events: tuple[Event, ...]) -> tuple[b
     ids = [event.effect for event in events if event.effect]
     if ids and _kinds(field) == [bytes] * len(ids):
         effects = cast("list[bytes]", field)
-        if [effect_id(each) for each in effects] == ids:
+        if [effect_id(effect) for effect in effects] == ids:
             return tuple(effects)
     raise LedgerError(Code.MALFORMED, "a receipt's effects do not match their ids")
 

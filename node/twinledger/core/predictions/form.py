@@ -138,15 +138,15 @@ class Prediction:
             "model": {"name": self.model.name, "sha256": self.model.sha256},
             "input": [
                 {
-                    "twin": each.twin_id,
-                    "series": each.series,
-                    "from_us": each.from_us,
-                    "to_us": each.to_us,
-                    "height": each.height,
-                    "count": each.count,
-                    "sha256": each.sha256,
+                    "twin": source.twin_id,
+                    "series": source.series,
+                    "from_us": source.from_us,
+                    "to_us": source.to_us,
+                    "height": source.height,
+                    "count": source.count,
+                    "sha256": source.sha256,
                 }
-                for each in self.inputs
+                for source in self.inputs
             ],
             "assumptions": self.assumptions,
             "times_us": list(self.times_us),
@@ -167,7 +167,7 @@ class Prediction:
         target = _target(entries)
         model = _typed(entries.get("model"), dict, "model")
         times = _list(entries.get("times_us"), "times_us", POINTS_MAX)
-        times_us = tuple(_natural(each, "a time") for each in times)
+        times_us = tuple(_natural(item, "a time") for item in times)
         numbers = _list(entries.get("values"), "values", POINTS_MAX)
         if not times_us or len(numbers) != len(times_us):
             _refuse("it needs at least one point, and a value for each time")
@@ -180,7 +180,7 @@ class Prediction:
             tuple(map(_input, _list(entries.get("input"), "input", INPUTS_MAX))),
             _text(entries.get("assumptions", ""), "assumptions"),
             times_us,
-            tuple(_number(each, "a value") for each in numbers),
+            tuple(_number(item, "a value") for item in numbers),
             _number(entries.get("threshold"), "threshold") if is_anomaly else None,
         )
 

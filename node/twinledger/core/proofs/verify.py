@@ -253,7 +253,7 @@ def check_head_not_truncated(raw: bytes, recovery: bytes, chain_id: bytes) -> No
         return
     fork = at_fork(opened.recovery)
     witnesses = witnesses_of(fork.consortium)
-    changes = [each.certificate for each in bundle.changes if isinstance(each, ChangeProof)]
+    changes = [change.certificate for change in bundle.changes if isinstance(change, ChangeProof)]
     for note in (*changes, bundle.head.certificate):
         try:
             certificate = check_certificate(_for_witnesses(note, witnesses), witnesses, fork.origin)

@@ -124,7 +124,7 @@ class _CorrectedSeries:
     def correct(self, changes: Sequence[SampleChange]) -> SeriesSpan | None:
         """Applies a correction, and returns the series with its last value as it was signed."""
         corrector = Corrector(changes)
-        for time_us in {each.time_us for each in changes}:
+        for time_us in {change.time_us for change in changes}:
             before = self._kept.pop(time_us, [])
             _, after = corrector.apply([time_us] * len(before), before)
             self._kept_count -= len(before) - len(after)
@@ -153,7 +153,9 @@ class ByBlockTime:
 
     def __init__(self, twin_id: TwinId, corrected: CorrectedTimes | None = None) -> None:
         self._expected = corrected or {}
-        self._series = {name: _CorrectedSeries(each) for name, each in self._expected.items()}
+        self._series = {
+            name: _CorrectedSeries(times_us) for name, times_us in self._expected.items()
+        }
         self._corrected: dict[str, set[int]] = {}
         self.models: dict[bytes, bytes | None] = {}
         self._twin_id = twin_id
@@ -188,7 +190,7 @@ class ByBlockTime:
 
     def _correct(self, draft: Overlay, correction: CorrectSamples, update: Update) -> None:
         """Gives a series the span that execution takes from the recounts."""
-        name, times_us = correction.hour.series, {each.time_us for each in correction.changes}
+        name, times_us = correction.hour.series, {change.time_us for change in correction.changes}
         key = series_key(self._twin_id, name)
         if (raw := draft.get(key)) is None or not times_us:
             return
@@ -265,7 +267,7 @@ class ByDeviceTime:
             _merge(self._records, self._ledger.apply(earlier, update))
             return
         if isinstance(correction := operation.value, CorrectSamples):
-            due = tuple(each for each in correction.changes if each.time_us <= self._time_us)
+            due = tuple(change for change in correction.changes if change.time_us <= self._time_us)
             written = self._ledger.apply(
                 ParsedOperation(kind, replace(correction, changes=due)), update
             )
@@ -337,6 +339,6 @@ def _merge(entries: dict[bytes, Any], changes: Mapping[bytes, Any]) -> None:
 
 def _rebuilt(record: TwinRecord, records: Mapping[bytes, bytes]) -> Rebuilt:
     def scan(prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
-        return (each for each in records.items() if each[0].startswith(prefix))
+        return (pair for pair in records.items() if pair[0].startswith(prefix))
 
     return Rebuilt(record, sorted(twin_leaves(scan, record.twin_id).values()))

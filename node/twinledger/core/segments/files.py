@@ -76,11 +76,11 @@ def write_file(
     for group in _in_pages(leaves):
         row, raw = _compress(Page(group))
         rows.append(row)
-        parts.update([each.key & PART_MASK for each in group])
+        parts.update([leaf.key & PART_MASK for leaf in group])
         digest.update(raw)
         write(raw)
     ending, root = _ending(rows), _checked_tree(rows, limits).root
-    if sum(each.length for each in rows) + len(ending) > limits.file_bytes:
+    if sum(row.length for row in rows) + len(ending) > limits.file_bytes:
         raise bad_segment("it exceeds a limit")
     digest.update(ending)
     write(ending)
@@ -120,22 +120,22 @@ def _weight(leaf: Leaf) -> int:
 
 def _compress(page: Page) -> tuple[PageRow, bytes]:
     raw = page.pack()
-    packed, samples = zlib.compress(raw, 4), sum([len(each.values) for each in page.leaves])
+    packed, samples = zlib.compress(raw, 4), sum([len(leaf.values) for leaf in page.leaves])
     return PageRow(page.node, len(page.leaves), samples, len(raw), len(packed)), packed
 
 
 def _ending(rows: list[PageRow]) -> bytes:
-    return b"".join([_ROW.pack(*each) for each in rows]) + _END.pack(len(rows), _MAGIC)
+    return b"".join([_ROW.pack(*row) for row in rows]) + _END.pack(len(rows), _MAGIC)
 
 
 def _checked_tree(rows: list[PageRow], limits: FileLimits) -> tree.Tree:
     """Returns the tree over a directory, or raises BAD_SEGMENT."""
     if (
         not 0 < len(rows) <= limits.pages
-        or sum(each.samples for each in rows) > limits.samples
-        or sum(each.expanded for each in rows) > limits.expanded_bytes
-        or max(each.samples for each in rows) > limits.page_samples
-        or max(max(each.expanded, each.length) for each in rows) > limits.page_bytes
+        or sum(row.samples for row in rows) > limits.samples
+        or sum(row.expanded for row in rows) > limits.expanded_bytes
+        or max(row.samples for row in rows) > limits.page_samples
+        or max(max(row.expanded, row.length) for row in rows) > limits.page_bytes
     ):
         raise bad_segment("it exceeds a limit")
     position = 0
@@ -145,7 +145,7 @@ def _checked_tree(rows: list[PageRow], limits: FileLimits) -> tree.Tree:
         if not (0 < row.leaves <= LEAVES_MAX and is_subtree and row.node[:8] <= row.node[8:16]):
             raise bad_segment("its directory is malformed")
         position += size
-    return tree.Tree([each.node for each in rows], [each.leaves for each in rows])
+    return tree.Tree([row.node for row in rows], [row.leaves for row in rows])
 
 
 class SegmentFile:
@@ -182,7 +182,7 @@ class SegmentFile:
             raise bad_segment("its directory is malformed")
         self._read = read
         self.rows = list(map(PageRow._make, _ROW.iter_unpack(read(start, pages * _ROW.size))))
-        self._offsets = list(accumulate((each.length for each in self.rows), initial=0))
+        self._offsets = list(accumulate((row.length for row in self.rows), initial=0))
         if self._offsets[-1] != start:
             raise bad_segment("its directory is malformed")
         self._tree = _checked_tree(self.rows, limits if is_original else erased_limits(limits))
@@ -236,7 +236,7 @@ class SegmentFile:
         """Returns the numbers of the pages that could hold one of some ascending keys."""
         if not keys:
             return []
-        first, end = (bisect_left(self.rows, (it.to_bytes(8),)) for it in (keys[0], keys[-1] + 1))
+        first, end = (bisect_left(self.rows, (key.to_bytes(8),)) for key in (keys[0], keys[-1] + 1))
         return [at for at in range(max(first - 1, 0), end) if tree.meets(self.rows[at].node, keys)]
 
     def excerpt(self, keys: Sequence[int], shows_body: tree.ShowsBody) -> list[bytes]:
@@ -252,7 +252,9 @@ class SegmentFile:
         """Returns whether `without` would change the file, given ascending slots."""
         numbers = [at for at, row in enumerate(self.rows) if _could_hold(row, slots)]
         erased = set(slots)
-        return any(it is None or it.without(erased) is not it for it in map(self.page, numbers))
+        return any(
+            page is None or page.without(erased) is not page for page in map(self.page, numbers)
+        )
 
     def without(self, slots: Sequence[int]) -> Iterator[bytes]:
         """Yields the pieces of a file with the same root, and nothing of some ascending slots."""

@@ -58,7 +58,7 @@ class Leaf:
     def _figures(self) -> list[Any]:
         numbers = values = self.values
         if not types_of(values) <= NUMBER_TYPES:
-            numbers = [each for each in values if type(each) in NUMBER_TYPES]
+            numbers = [value for value in values if type(value) in NUMBER_TYPES]
         return [len(values), len(numbers), *min_max_sum(numbers), len(self.notes)]
 
     def body(self, salt: bytes) -> bytes:
@@ -149,8 +149,8 @@ class Figures(NamedTuple):
     def together(cls, parts: Iterable[Figures]) -> Figures:
         """Returns the figures of several leaves. Of equal extremes the first stays."""
         samples, numbers, leasts, greatests, sums, notes = zip(cls(), *parts, strict=True)
-        least = min((each for each in leasts if each is not None), default=None)
-        greatest = max((each for each in greatests if each is not None), default=None)
+        least = min((bound for bound in leasts if bound is not None), default=None)
+        greatest = max((bound for bound in greatests if bound is not None), default=None)
         return cls(sum(samples), sum(numbers), least, greatest, reduce(add, sums), sum(notes))
 
 

@@ -298,7 +298,7 @@ class Heads:
     async def _distribute(self, cosigned: Cosigned) -> None:
         findings = self.keeper.signed(cosigned, self.witness.signer.public_key)
         self._newest, self._was_idle = SignedHead(*cosigned[-1]), False
-        messages = [encode_head(SignedHead(*each)) for each in cosigned]
+        messages = [encode_head(SignedHead(*pair)) for pair in cosigned]
         for peer in self._recipients([head.size for head, _ in cosigned]):
             peer.cosign(messages)
         self._to_check.set()

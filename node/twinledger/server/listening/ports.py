@@ -92,7 +92,7 @@ class Tls(NamedTuple):
     @classmethod
     def of(cls, own: Sequence[Credential], roots: bytes | None = None) -> Self:
         """Returns TLS settings with these keys and certificates."""
-        return cls([(each.key, to_pem(each.certificate)) for each in own], roots)
+        return cls([(credential.key, to_pem(credential.certificate)) for credential in own], roots)
 
 
 def new_server(
@@ -194,18 +194,18 @@ class ServedPort:
             return
         with ExitStack() as duplicates:
             previous = await self._listening()
-            for each in previous:
-                duplicates.enter_context(each)
-                each.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+            for former in previous:
+                duplicates.enter_context(former)
+                former.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
             await self._serve(wanted, takes_over=True)
-            for each in previous:
+            for former in previous:
                 # A kernel without this feature gives some connections to the previous server until
                 # it is shut down. Those not accepted by then reconnect.
                 with suppress(OSError):
-                    leave_to_next(each)
+                    leave_to_next(former)
             await _all_accepted(previous)
-            for each in previous:
-                each.shutdown(socket.SHUT_RDWR)
+            for former in previous:
+                former.shutdown(socket.SHUT_RDWR)
         # Set only once the previous server is out of use, so that a failed update is repeated.
         self._tls = wanted
         await self._stop_oldest(keep=SERVERS_MAX)
@@ -224,8 +224,8 @@ class ServedPort:
             return await asyncio.shield(looking)
         except asyncio.CancelledError:
             # The thread cannot be cancelled, and nobody else would close what it finds.
-            for each in await looking:
-                each.close()
+            for listener in await looking:
+                listener.close()
             raise
 
     async def close(self) -> None:
@@ -298,7 +298,7 @@ async def _all_accepted(listening: Sequence[socket.socket]) -> None:
     """Waits until no connection is pending, but not for ever: a server may be out of files."""
     for _ in range(_SETTLE_TRIES):
         await asyncio.sleep(SETTLE_S)
-        if not any(_waiting(each) for each in listening):
+        if not any(_waiting(listener) for listener in listening):
             return
 
 

@@ -64,7 +64,9 @@ class CommitNotifier[Outcome]:
         if height <= self.certified_height:
             return
         self.certified_height = height
-        for waited in [each for each in self._certifiable if each <= height]:
+        for waited in [
+            waiting_height for waiting_height in self._certifiable if waiting_height <= height
+        ]:
             for callback in self._certifiable.pop(waited):
                 callback()
 

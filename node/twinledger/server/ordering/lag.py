@@ -17,7 +17,7 @@ from twinledger.core.ledger.names import Section
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.private_series_pb2 import SetPrivateModel
 
-_SECTIONS: Final = tuple(f"{each}/".encode() for each in (*Section, "file"))
+_SECTIONS: Final = tuple(f"{section}/".encode() for section in (*Section, "file"))
 """The path of a private property or a file begins with one of these. A plain change has none."""
 READERS: Final = (b"member:", b"identity:")
 """An operation that makes a series or a model private has one of these."""
@@ -59,7 +59,7 @@ class UnexecutedPuts:
         if self._unsearched_height <= height:
             self._unsearched_height = 0
         if self._blocks:
-            self._blocks = deque(each for each in self._blocks if each[0] > height)
+            self._blocks = deque(block for block in self._blocks if block[0] > height)
             self._joined = b"".join(puts for _, puts in self._blocks)
 
     @property
@@ -68,7 +68,7 @@ class UnexecutedPuts:
         return None if self._unsearched_height else self._joined
 
     def _has_mark(self, content: bytes) -> bool:
-        return any(each in content for each in self.marks)
+        return any(mark in content for mark in self.marks)
 
 
 @dataclass(slots=True)

@@ -296,7 +296,9 @@ class Pool:
     def remove(self, *transaction_ids: TransactionId) -> list[Pending]:
         """Removes settled transactions, and returns those that were pending."""
         pop = self._pending.pop
-        removed = [pending for each in transaction_ids if (pending := pop(each, None))]
+        removed = [
+            pending for transaction_id in transaction_ids if (pending := pop(transaction_id, None))
+        ]
         for pending in removed:
             self._ids.pop(pending.raw, None)
             self._use.add(pending.account, -pending.part)
@@ -306,7 +308,9 @@ class Pool:
             for pending in removed:
                 queue.remove(pending.account, pending.id)
         if len(self._by_expiry) > 2 * len(self._pending):
-            self._by_expiry = [(each.expires_at_us, each.id) for each in self._pending.values()]
+            self._by_expiry = [
+                (pending.expires_at_us, pending.id) for pending in self._pending.values()
+            ]
             heapq.heapify(self._by_expiry)
         return removed
 
@@ -342,7 +346,7 @@ class Pool:
     def take_these(self, wanted: Sequence[Pending]) -> list[Pending]:
         """Does as `take` for those of some transactions that still wait, out of turn."""
         waiting = set(self._unhanded) if wanted else ()
-        taken = [self._pending[each.id] for each in wanted if each.id in waiting]
+        taken = [self._pending[pending.id] for pending in wanted if pending.id in waiting]
         for pending in taken:
             self._unhanded.remove(pending.account, pending.id)
         return taken
@@ -418,7 +422,10 @@ class Pool:
 
     def unhanded(self) -> list[Pending]:
         """Returns the transactions that the current leader does not have."""
-        return [self._pending[each] for each in itertools.chain(self._unhanded, self._refused)]
+        return [
+            self._pending[transaction_id]
+            for transaction_id in itertools.chain(self._unhanded, self._refused)
+        ]
 
     def expired(self, block_time_us: int) -> Iterator[Pending]:
         """Removes and yields the transactions that have expired by this block time."""
@@ -432,7 +439,9 @@ class Pool:
     def _drain(self, queue: FairQueue[TransactionId]) -> Iterator[Pending]:
         """Yields the transactions of a queue as `FairQueue.drain` does, and charges their parts."""
         pending = self._pending
-        return map(pending.__getitem__, queue.drain(lambda each: pending[each].part))
+        return map(
+            pending.__getitem__, queue.drain(lambda transaction_id: pending[transaction_id].part)
+        )
 
     def _by_account(
         self, transaction_ids: Iterable[TransactionId]

@@ -108,7 +108,10 @@ class Reconfigurer:
             return  # the ledger must first record the voters, to know whose votes are needed
         height = chain.consortium_changed_at
         consortium = self.check.consortium(height)
-        caught_up = {leader, *(node for node, each in core.progress.items() if each.caught_up)}
+        caught_up = {
+            leader,
+            *(node for node, progress in core.progress.items() if progress.caught_up),
+        }
         agreed = agreed_nodes(consortium)
         candidates = sorted(caught_up.intersection(core.configuration.voters, agreed))
         if leader in agreed:

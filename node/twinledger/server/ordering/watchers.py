@@ -77,7 +77,7 @@ class Watchers:
     ) -> Iterator[Watcher]:
         """Registers a watcher while entered. Without ids and prefix it watches all twins."""
         watcher = Watcher(frozenset(twin_ids), prefix, segments, closed=self._closed)
-        entries = [(self._by_twin, each) for each in watcher.twin_ids]
+        entries = [(self._by_twin, twin_id) for twin_id in watcher.twin_ids]
         if prefix or not twin_ids:
             entries.append((self._by_prefix, prefix))
         for index, key in entries:

@@ -319,7 +319,7 @@ class Peer:
         """Switches to `dialling`, and closes a stream to an outdated endpoint at once."""
         self.former.moved(self.node_id, self.address, dialling.address)
         self.dialling = dialling
-        if any(each.leads_to(self._endpoint) for each in self._diallings()):
+        if any(dialling.leads_to(self._endpoint) for dialling in self._diallings()):
             self._note_address()
         else:
             self._end_stream()

@@ -82,15 +82,19 @@ class Copies:
         held, file = self.held, copy.label.id
         with held.holdings.chain.snapshot() as state:
             collection = held.collection(state, file.day.collection)
-            losses = [held.losses.of(state, collection, it) for it in holders(state, collection)]
-        if not (lost := {slot for each in losses for slot in each.slots(file.root)}):
+            losses = [
+                held.losses.of(state, collection, holder) for holder in holders(state, collection)
+            ]
+        if not (lost := {slot for loss in losses for slot in loss.slots(file.root)}):
             return False
         with suppress_codes(Code.BAD_SEGMENT):
             opened, slots = held.opened(copy), sorted(lost)
             return any(
                 bisect_left(slots, slot_of(least)) < bisect_left(slots, greatest + 1)
                 and not lost.isdisjoint(map(slot_of, opened.keys(number)))
-                for number, (least, greatest) in enumerate(key_range(it.node) for it in opened.rows)
+                for number, (least, greatest) in enumerate(
+                    key_range(row.node) for row in opened.rows
+                )
             )
         return True
 
@@ -116,7 +120,7 @@ class Copies:
             for row, (_, page) in zip(file.rows, file.pages(), strict=True):
                 mask = (1 << row.leaves) - 1
                 if page is not None:
-                    lacks = [it.blank and slot_of(it.key) not in lost for it in page.leaves]
+                    lacks = [leaf.blank and slot_of(leaf.key) not in lost for leaf in page.leaves]
                     mask = sum(1 << at for at, is_lacking in enumerate(lacks) if is_lacking)
                 if used := position % 8:
                     mask = mask << used | bits.pop()

@@ -51,11 +51,11 @@ def search_blocks(
     start = height
     with suppress_codes(Code.PRUNED, Code.BLOCK_NOT_FOUND):
         while height > max(start - BLOCKS_AT_ONCE, 0) and len(entries) < count:
-            if any(subject in each for each in state.receipts(height)):
+            if any(subject in receipt for receipt in state.receipts(height)):
                 block = state.block(height)
                 transactions = BlockBody.decode_or_empty(block.payload).transactions
                 of_block = entries_in(state.header(height), transactions, block.receipts)
-                entries[:0] = [each.encode() for each in of_block.get(day, ())]
+                entries[:0] = [entry.encode() for entry in of_block.get(day, ())]
             height -= 1
     if height == start:
         raise LedgerError(Code.PRUNED, f"the block at {height}")
@@ -103,8 +103,10 @@ class Entries:
                 return True
             with self._lock:
                 numbers = range(record.segments, last.number, -1)
-                recent = takewhile(bool, (self._recent.pop((day, it), None) for it in numbers))
-                entries = [each.encode() for each in recent if each][::-1]
+                recent = takewhile(
+                    bool, (self._recent.pop((day, number), None) for number in numbers)
+                )
+                entries = [entry.encode() for entry in recent if entry][::-1]
             if len(entries) < len(numbers):
                 with suppress_codes(Code.PRUNED):
                     entries, _ = search_blocks(state, day, record.height, len(numbers))
@@ -120,7 +122,7 @@ class Entries:
             if (rows[-1].number, rows[-1].digest) != (record.segments, record.digest):
                 return False
             # Another thread may be further by now, and its rows must stay.
-            later = [*takewhile(lambda it: it.number > record.segments, newest_first(folder))]
+            later = [*takewhile(lambda row: row.number > record.segments, newest_first(folder))]
             if _row(folder, record.segments).digest != record.digest:
                 later = []
             entry_lists.write_after(folder, rows[0], rows[1:] + later[::-1])
@@ -148,7 +150,7 @@ def _next_row(row: Row, raw: bytes) -> Row:
 
 def _row(folder: Path, number: int) -> Row:
     """Returns the last stored row up to a number."""
-    rows = (each for each in newest_first(folder) if each.number <= number)
+    rows = (row for row in newest_first(folder) if row.number <= number)
     return next(rows, None) or _intact_row(folder, number)
 
 
@@ -173,7 +175,7 @@ def _read(folder: Path, record: Day, after: int) -> list[SegmentEntry] | None:
                 break
             if row.number <= after:
                 entries.reverse()
-                digest = chain_links(row.digest, (each.link for each in entries))
+                digest = chain_links(row.digest, (entry.link for entry in entries))
                 return entries if digest == record.digest else None
             entries.append(SegmentEntry.decode(row.number, row.entry))
     return None

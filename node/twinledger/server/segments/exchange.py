@@ -88,7 +88,7 @@ class Exchange:
     def other_holders(self, day: DayId, state: ChainReader) -> list[MemberName]:
         """Returns the other members that hold a day, in a thread."""
         members = holders(state, self.held.require(state, day))
-        return [each for each in members if each != self.holdings.member]
+        return [member for member in members if member != self.holdings.member]
 
     async def _ask(self, label: CopyLabel, member: MemberName) -> Attempt:
         holdings, party = self.holdings, party_of(label)
@@ -172,7 +172,7 @@ class Exchange:
         record, intact, others = await self.holdings.check(_ENTRIES, examine)
         if record is None or intact == record.segments:
             return True
-        everyone = [each.name for each in self.channels.consortium().members]
+        everyone = [member.name for member in self.channels.consortium().members]
         in_order = [*self.channels.reliable_first(others), self.holdings.member, *everyone]
         for member in dict.fromkeys(in_order):
             with suppress(TimeoutError):
@@ -227,7 +227,7 @@ class Exchange:
         if (record := find_day(state, *day)) is None:
             raise self.held.lacking("that day")
         if entries := self.held.lists.between(day, record, after, request.last):
-            encoded = [each.encode() for each in entries]
+            encoded = [entry.encode() for entry in entries]
             return pb.FetchEntriesResponse(entries=encoded, height=entries[0].origin.height)
         return _from_blocks(request, state)
 

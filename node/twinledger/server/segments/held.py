@@ -74,7 +74,7 @@ def open_copy(label: CopyLabel, read: Callable[[int, int], bytes]) -> SegmentFil
 def holders(state: StateView, collection: Collection) -> list[MemberName]:
     """Returns the holders that are still members."""
     members = load_consortium(state).members
-    return [each.name for each in members if is_holder(collection.readers, each.name)]
+    return [member.name for member in members if is_holder(collection.readers, member.name)]
 
 
 @dataclass(slots=True, kw_only=True)
@@ -103,38 +103,42 @@ class HeldSegments:
         Raises:
             LedgerError: CONTENT_UNAVAILABLE; as `require`.
         """
-        record, its_id = find_day(state, collection, day), DayId(collection, day)
+        record, day_id = find_day(state, collection, day), DayId(collection, day)
         if record is None or after >= record.segments:
             return []
-        self.require(state, its_id)
-        entries = self.lists.between(its_id, record, after, last)
-        if entries is None and self.lists.catch_up(state, its_id, record):
-            entries = self.lists.between(its_id, record, after, last)
+        self.require(state, day_id)
+        entries = self.lists.between(day_id, record, after, last)
+        if entries is None and self.lists.catch_up(state, day_id, record):
+            entries = self.lists.between(day_id, record, after, last)
         if entries is None:
-            self.lacks(its_id, None)
+            self.lacks(day_id, None)
             raise self.lacking("the list of that day's segments")
         return entries
 
     def seal(self, state: ChainReader, collection: str, day: int) -> Seal | None:
         """Returns the seal to answer from, together with the later segments."""
-        record, its_id = find_day(state, collection, day), DayId(collection, day)
+        record, day_id = find_day(state, collection, day), DayId(collection, day)
         if record is None or not record.seals:
             return None
         copies = {
-            each: copy
-            for each in self.usable_seals(state, its_id, record)
-            if (copy := self.store.find(file_id(its_id, each)))
+            seal: copy
+            for seal in self.usable_seals(state, day_id, record)
+            if (copy := self.store.find(file_id(day_id, seal)))
         }
         trusted = [
-            it for it in copies if self.trusts(state, it) or it.root == self.replaced(its_id).root
+            seal
+            for seal in copies
+            if self.trusts(state, seal) or seal.root == self.replaced(day_id).root
         ]
-        best = next((each for each in trusted if self.is_whole(copies[each])), None)
+        best = next((seal for seal in trusted if self.is_whole(copies[seal])), None)
         covered = best.segments if best else 0
-        lacking = self.unobtainable.get(its_id, frozenset())
-        gap = min((it for it in lacking if it > covered), default=INT_MAX)
+        lacking = self.unobtainable.get(day_id, frozenset())
+        gap = min((number for number in lacking if number > covered), default=INT_MAX)
         # Another member's word never stands for a segment that is here.
-        others = [it for it in copies if lacking.issuperset(range(covered + 1, it.segments + 1))]
-        return next((each for each in (*trusted, *others) if each.segments >= gap), best)
+        others = [
+            seal for seal in copies if lacking.issuperset(range(covered + 1, seal.segments + 1))
+        ]
+        return next((seal for seal in (*trusted, *others) if seal.segments >= gap), best)
 
     def open(self, collection: str, day: int, source: Source) -> OpenFile:
         """Opens a committed file. It may still have leaves that were erased a moment ago.
@@ -187,7 +191,7 @@ class HeldSegments:
             if self.holdings.member in map(member_of, seal.disputed):
                 return False
             later = self.entries(state, *day, seal.segments)
-            return chain_links(seal.digest, (each.link for each in later)) == record.digest
+            return chain_links(seal.digest, (entry.link for entry in later)) == record.digest
 
         return list(filter(is_usable, reversed(record.seals)))
 
@@ -198,10 +202,14 @@ class HeldSegments:
 
     def relies_on(self, state: StateView, seal: Seal) -> bool:
         """Returns whether an admin or a named mirror of this member has made or confirmed it."""
-        own = [it for it in (seal.sealer, *seal.confirmed) if member_of(it) == self.holdings.member]
+        own = [
+            identity
+            for identity in (seal.sealer, *seal.confirmed)
+            if member_of(identity) == self.holdings.member
+        ]
         mirrors = self.mirrors or {f"{self.holdings.member}/mirror"}
-        records = filter(None, (find_identity(state, each) for each in own))
-        return any(each.role is Role.ADMIN or each.identity in mirrors for each in records)
+        records = filter(None, (find_identity(state, identity) for identity in own))
+        return any(record.role is Role.ADMIN or record.identity in mirrors for record in records)
 
     def replaced(self, day: DayId) -> Replaced:
         """Returns what this node has given up of a day. It trusts that seal for good."""

@@ -47,7 +47,7 @@ class Losses:
             return known
         revisions = range(known.revision + 1, collection.revision + 1)
         more = set[tuple[int, int]]()
-        for number in {each.twin for each in changes(state, name, revisions) if each.erases}:
+        for number in {change.twin for change in changes(state, name, revisions) if change.erases}:
             for series in private_series_of(state, find_numbered_twin(state, number) or ""):
                 for slot, binding in series.slots(number).items():
                     if (height := binding.lost_by(member)) and binding.collection == name:

@@ -75,22 +75,26 @@ class Review:
         held.store.count(day)
         copies = {name: held.store.named(day, name) for name in held.store.names(day)}
         usable = held.usable_seals(state, day, record)
-        here = [it for it in usable if held.is_whole(copies.get(file_id(day, it).name))]
+        here = [seal for seal in usable if held.is_whole(copies.get(file_id(day, seal).name))]
         base, omitted = self._replacing(here)
         count = base.segments if base else 0
         entries = held.entries(state, *day, min(omitted, default=count + 1) - 1)
-        needed: list[Source] = [it for it in record.seals if not base or it.number >= base.number]
+        needed: list[Source] = [
+            seal for seal in record.seals if not base or seal.number >= base.number
+        ]
         needed.reverse()
-        needed += [it for it in entries if it.number > count or it.number in omitted]
-        named = [(file_id(day, each).name, each) for each in needed]
+        needed += [entry for entry in entries if entry.number > count or entry.number in omitted]
+        named = [(file_id(day, source).name, source) for source in needed]
         self.covered = here[0].segments if here else 0
         self.lacking = [
-            each
-            for name, each in named
-            if not held.is_whole(copies.get(name)) and self._is_wanted(each, usable)
+            source
+            for name, source in named
+            if not held.is_whole(copies.get(name)) and self._is_wanted(source, usable)
         ]
         self.is_futile = bool(self.lacking) and self._is_futile(here)
-        has_segments = any(name in copies for name, it in named if isinstance(it, SegmentEntry))
+        has_segments = any(
+            name in copies for name, source in named if isinstance(source, SegmentEntry)
+        )
         for name, _ in named:
             copies.pop(name, None)
         if copies:
@@ -105,7 +109,8 @@ class Review:
             return True
         is_old = bool(here) and here[0].time_us + UNDISPUTED_US < held.time_us()
         return is_old and all(
-            isinstance(each, SegmentEntry) and each.number <= self.covered for each in self.lacking
+            isinstance(source, SegmentEntry) and source.number <= self.covered
+            for source in self.lacking
         )
 
     def _is_wanted(self, source: Source, usable: list[Seal]) -> bool:
@@ -133,7 +138,7 @@ class Review:
                 continue
             with suppress_codes(Code.BAD_SEGMENT):
                 numbers = missing_segments(held.open(*day, seal).file)
-                omitted = sorted(each for each in numbers if 0 < each <= seal.segments)
+                omitted = sorted(number for number in numbers if 0 < number <= seal.segments)
                 held.note_replaced(day, Replaced(seal.root, seal.segments, omitted))
                 return seal, set(omitted)
         return None, set()
@@ -145,7 +150,7 @@ class Review:
         held, day, height = self.held, self.day, self.state.applied_height or 0
         past_us = max(self.state.header(height).time_us, fresh_at_us - BACKDATING_US)
         entries = held.entries(self.state, *day, 0, base.segments) if base else ()
-        committed = {file_id(day, each).name: each.origin.height for each in entries}
+        committed = {file_id(day, entry).name: entry.origin.height for entry in entries}
         for name, copy in copies.items():
             if copy is None:
                 if name in committed:
@@ -155,10 +160,12 @@ class Review:
             # A seal that has left the record may be all that remains of its segments.
             was_committed = label.is_inherited or (record.seals and not base)
             if label.id.is_seal and was_committed and self.lacking:
-                self.inherited += [copy] * label.is_inherited
+                if label.is_inherited:
+                    self.inherited.append(copy)
                 continue
             if label.height > height and not (label.is_inherited and fresh_at_us):
-                self.again_at_us += [label.expires_at_us + BACKDATING_US] * label.is_inherited
+                if label.is_inherited:
+                    self.again_at_us.append(label.expires_at_us + BACKDATING_US)
                 continue
             # A seal's number is used up by any seal that is committed after it was staged.
             used_at = base.height if base and label.id.is_seal else committed.get(name, 0)
@@ -199,7 +206,9 @@ def missing_segments(seal: SegmentFile) -> set[int]:
             raise LedgerError(Code.BAD_SEGMENT, "a page is malformed")
         notes = [note for leaf in page.leaves if _has_omissions(leaf.key) for note in leaf.notes]
         omissions = map(Omission.read, notes)
-        numbers.update(it.segment for it in omissions if it.code == Code.CONTENT_UNAVAILABLE)
+        numbers.update(
+            omission.segment for omission in omissions if omission.code == Code.CONTENT_UNAVAILABLE
+        )
     return numbers
 
 

@@ -47,7 +47,7 @@ class Serving:
                 raise LedgerError(Code.ACCESS_DENIED, "only its readers may list a collection")
             self.held.require(state, day)
             entries = self.held.entries(state, *day, request.after, request.after + MAX_PAGE)
-            seal, encoded = self.held.seal(state, *day), [each.encode() for each in entries]
+            seal, encoded = self.held.seal(state, *day), [entry.encode() for entry in entries]
             return pb.ListSegmentsResponse(entries=encoded, seal=seal.number if seal else 0)
 
         await self.holdings.notifier.reached(request.min_height)
@@ -119,7 +119,9 @@ class Serving:
                 return
             twin_id = visibility.load(names.twin_id(request.twin_id)).twin_id
             for series in private_series_of(state, twin_id):
-                is_in_it = any(each.collection == request.collection for each in series.bindings)
+                is_in_it = any(
+                    binding.collection == request.collection for binding in series.bindings
+                )
                 if is_in_it and visibility.reads_series(twin_id, series.name):
                     return
             raise LedgerError(Code.SERIES_NOT_BOUND, f"{twin_id} has no series in that collection")
@@ -141,7 +143,7 @@ class Serving:
             raise LedgerError(Code.BAD_REQUEST, "the day has no such segment or seal")
         if not request.seal:
             return self.held.entries(state, *day, number - 1, number)[0]
-        if seal := next((each for each in record.seals if each.number == number), None):
+        if seal := next((seal for seal in record.seals if seal.number == number), None):
             return seal
         raise self.held.lacking(f"seal {number}")
 

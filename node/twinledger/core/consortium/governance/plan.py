@@ -215,12 +215,12 @@ def proposal_inputs_hash(consortium: Consortium, protocol: Protocol, change: Cha
         case ReleaseSignOffs():
             replaced = None
         case GrantNamespaces(namespaces, _):
-            named = tuple([f"{each}:" for each in namespaces])
+            named = tuple([f"{namespace}:" for namespace in namespaces])
             replaced = {
                 granted: member
                 for granted, member in consortium.namespaces
                 if f"{granted}:".startswith(named)
-                or any(each.startswith(f"{granted}:") for each in named)
+                or any(prefix.startswith(f"{granted}:") for prefix in named)
             }
     members: list[CanonicalValue] = [member.name for member in consortium.members]
     basis = [consortium.epoch, members, percent_of(consortium.rules, change), replaced]
@@ -300,7 +300,7 @@ def _admitted(before: Consortium, member: Member) -> Consortium:
     if len(members) > MEMBERS_MAX:
         raise LedgerError(Code.MEMBER_CONFLICT, f"a consortium has at most {MEMBERS_MAX} members")
     check_distinct(members)
-    return replace(before, members=tuple(sorted(members, key=lambda each: each.name)))
+    return replace(before, members=tuple(sorted(members, key=lambda member: member.name)))
 
 
 def _granted(before: Consortium, namespaces: Iterable[str], member: MemberName) -> Consortium:

@@ -178,7 +178,7 @@ class HeadKeeper:
     def _note(self, checked: Iterable[Claim]) -> tuple[Evidence, ...]:
         """Records claims whose signatures are valid; returns new evidence."""
         evidence = [self.suspicions.note(claim.public_key, claim.signed) for claim in checked]
-        return tuple(each for each in evidence if each is not None)
+        return tuple(proof for proof in evidence if proof is not None)
 
     def _certify(self, check: Check, valid: tuple[bool, ...]) -> Findings:
         if check.claims[0].signed.checkpoint.size < self.gathering.size:

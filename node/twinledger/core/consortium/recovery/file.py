@@ -142,7 +142,7 @@ def draft(
     Raises:
         LedgerError: RECOVERY_INVALID if the parts are inconsistent.
     """
-    ordered = sorted(statements, key=lambda each: each.statement.node_id)
+    ordered = sorted(statements, key=lambda signed: signed.statement.node_id)
     lost = lost_heights(fork.height, ordered)
     content = {
         "format": FORMAT,
@@ -155,9 +155,10 @@ def draft(
             "proof": base64.b64encode(fork.proof).decode(),
         },
         "may_be_lost": _lost_content(lost),
-        "statements": [each.raw.decode() for each in ordered],
+        "statements": [signed.raw.decode() for signed in ordered],
         "members": [
-            each.raw.decode() for each in sorted(members, key=lambda each: each.member.name)
+            join_file.raw.decode()
+            for join_file in sorted(members, key=lambda joining: joining.member.name)
         ],
     }
     return RecoveryFile.parse((json.dumps(content, indent=2) + "\n").encode())
@@ -165,12 +166,14 @@ def draft(
 
 def lost_heights(fork: int, statements: Sequence[SignedStatement]) -> range:
     """Returns the heights above the fork that some survivor knows to be committed or signed."""
-    return range(fork + 1, max((each.statement.reaches for each in statements), default=fork) + 1)
+    return range(
+        fork + 1, max((signed.statement.reaches for signed in statements), default=fork) + 1
+    )
 
 
 def newest_certified(statements: Sequence[SignedStatement]) -> StatedHead | None:
     """Returns the newest head for which any survivor has a certificate."""
-    heads = [head for each in statements if (head := each.statement.certified) is not None]
+    heads = [head for signed in statements if (head := signed.statement.certified) is not None]
     return max(heads, key=lambda head: head.size, default=None)
 
 
@@ -181,8 +184,8 @@ def signed_bytes(recovery_id: bytes) -> bytes:
 
 def _check_consistent(recovery: RecoveryFile, lost: Any) -> None:
     """Checks that chain, epoch, fork and lost heights all agree with the statements."""
-    for each in recovery.statements:
-        statement = each.statement
+    for signed in recovery.statements:
+        statement = signed.statement
         if (statement.chain_id, statement.epoch) != (recovery.chain_id, recovery.epoch - 1):
             raise _JSON.refusal(
                 f"the statement of {statement.node_id} is of another chain or epoch: its epoch is"
@@ -211,19 +214,19 @@ def _read_fork(value: Any) -> Fork:
 
 def _read_statements(value: Any) -> tuple[SignedStatement, ...]:
     statements = tuple(
-        SignedStatement.parse(_text(each, f"statements[{i}]"))
-        for i, each in enumerate(_JSON.items(value, "statements"))
+        SignedStatement.parse(_text(item, f"statements[{i}]"))
+        for i, item in enumerate(_JSON.items(value, "statements"))
     )
-    _check_ascending([each.statement.node_id for each in statements], "statements")
+    _check_ascending([signed.statement.node_id for signed in statements], "statements")
     return statements
 
 
 def _read_members(value: Any) -> tuple[JoinFile, ...]:
     members = tuple(
-        JoinFile.parse(_text(each, f"members[{i}]"))
-        for i, each in enumerate(_JSON.items(value, "members"))
+        JoinFile.parse(_text(item, f"members[{i}]"))
+        for i, item in enumerate(_JSON.items(value, "members"))
     )
-    _check_ascending([each.member.name for each in members], "members")
+    _check_ascending([join_file.member.name for join_file in members], "members")
     return members
 
 

@@ -107,9 +107,9 @@ class RulePass:
         """
         twins, done = [], self.done
         by_twin = _by_twin(details)
-        for each in changed:
-            self.failed_operation = each.last_operation
-            subject = done.bind(draft, each, by_twin.get(each.twin.twin_id) or [])
+        for changed_twin in changed:
+            self.failed_operation = changed_twin.last_operation
+            subject = done.bind(draft, changed_twin, by_twin.get(changed_twin.twin.twin_id) or [])
             if subject.is_written:
                 done.derive_all(draft, subject)
             twins.append(subject)
@@ -269,7 +269,7 @@ class RulePass:
         """Acts on the next related twins, each by a firing of its own, and returns the progress."""
         budget, cause = self._budget, self.done.cause(subject, fan_out.time_us)
         targets = self._next_targets(state, subject, rule, action, fan_out)
-        values = [to_wire(decode_leaf(each)) if each else None for each in fan_out.values]
+        values = [to_wire(decode_leaf(leaf)) if leaf else None for leaf in fan_out.values]
         inputs, share = self.done.inputs(state, subject, rule), budget.limit // _PART_SHARES
         cursor, taken, done, failed = fan_out.cursor, 0, fan_out.done, fan_out.failed
         related, skipped = _related_prefix(subject, action), _skipped_prefix(subject, rule)

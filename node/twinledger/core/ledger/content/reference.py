@@ -38,7 +38,7 @@ def content_path(text: str, max_depth: int = PATH_DEPTH_MAX) -> str:
         raise LedgerError(Code.BAD_CONTENT, f"the path {excerpt(text)}")
     names.path(rest, max_depth)
     # A file's name ends up in addresses and in the names of copies, where these lead elsewhere.
-    if top == FILE and any(each in (".", "..") for each in rest.split("/")):
+    if top == FILE and any(segment in (".", "..") for segment in rest.split("/")):
         raise LedgerError(Code.BAD_CONTENT, f"a file's name has no part . or ..: {excerpt(rest)}")
     return text
 

@@ -80,9 +80,9 @@ def escape_path(name: str) -> str:
     segments = _TYPED_SEGMENT.findall(name)
     if name[0] == "/" or "" in segments:
         raise _SEGMENT.misfit(name, "has an empty part beside a slash")
-    if any(each != each.strip() for each in segments):
+    if any(segment != segment.strip() for segment in segments):
         raise _SEGMENT.misfit(name, "has a part that begins or ends with white space")
-    return "/".join(_SEGMENT.escape(each.replace("\\/", "/")) for each in segments)
+    return "/".join(_SEGMENT.escape(segment.replace("\\/", "/")) for segment in segments)
 
 
 def escape_relationship(name: str) -> str:
@@ -108,16 +108,16 @@ def short_segment_name(name: str) -> str:
 def short_path_name(name: str, depth_max: int) -> str:
     """Returns the same for a path. It becomes one segment if its slashes do not make a path."""
     whole = _SEGMENT.short_name(name)
-    segments = [each.replace("\\/", "/") for each in _TYPED_SEGMENT.findall(name)]
-    is_path = name[0] != "/" and all(each and each == each.strip() for each in segments)
+    segments = [segment.replace("\\/", "/") for segment in _TYPED_SEGMENT.findall(name)]
+    is_path = name[0] != "/" and all(segment and segment == segment.strip() for segment in segments)
     if not is_path or len(segments) > depth_max:
         return whole
     escaped = []
-    for each in segments:
+    for segment in segments:
         try:
-            escaped.append(_SEGMENT.escape(each))
+            escaped.append(_SEGMENT.escape(segment))
         except LedgerError:
-            escaped.append(_SEGMENT.escape(_SEGMENT.short_name(each)))
+            escaped.append(_SEGMENT.escape(_SEGMENT.short_name(segment)))
     return path_name("/".join(escaped))
 
 

@@ -115,7 +115,7 @@ class Builder:
         changes, previous = self._changes(trusted_size, head.size, opened)
         head_proof = HeadProof(self.certificate, self._consistency(previous, head.size))
         raw = Bundle(
-            anchor, (*(each.proof for each in opened), *changes), head_proof, claim
+            anchor, (*(opening.proof for opening in opened), *changes), head_proof, claim
         ).encode()
         if len(raw) > MAX_BYTES:
             raise too_large()
@@ -245,8 +245,8 @@ class Builder:
         The block that opened an epoch is not among them: its recovery takes that role.
         """
         changes, previous = list[ChangeProof](), after
-        for each in opened:
-            previous, after = each.size, each.size + 1
+        for opening in opened:
+            previous, after = opening.size, opening.size + 1
         for change in self.paths.between(after, until):
             changes.append(self._change(previous, change))
             previous = change.size

@@ -62,24 +62,28 @@ def timeline_and_links(
 ) -> Facts:
     """Returns the `timeline` of the twins that the states show, and the `links` of the subject."""
     twin_ids = {twin["id"] for state in states for twin in state["twins"]}
-    totals = {(each["twin"], each["series"]): each for each in series}
-    relevant = [each for each in happenings if _concerns(each.applied, twin_ids)]
-    entries = [entry for each in relevant for entry in _entries(each)]
+    totals = {(summary["twin"], summary["series"]): summary for summary in series}
+    relevant = [happening for happening in happenings if _concerns(happening.applied, twin_ids)]
+    entries = [entry for happening in relevant for entry in _entries(happening)]
     for entry in entries:
         if entry["kind"] == "sample":
             of_series = totals.get((entry["twin"], entry["name"]))
             is_counted = entry["height"] <= states[-1]["height"]
             entry["corrected"] = _is_corrected(entry, of_series if is_counted else None)
     # A state shows how its block ended, so its leaves come after that block's operations.
-    entries += _leaf_entries(states, {write for each in relevant for write in _writes(each)})
+    entries += _leaf_entries(
+        states, {write for happening in relevant for write in _writes(happening)}
+    )
     entries += [
-        _correction(each, record) for each in series for record in each["correction_records"]
+        _correction(summary, record)
+        for summary in series
+        for record in summary["correction_records"]
     ]
     entries.sort(key=itemgetter("height"))
     links = _links(subject, entries, states)
     entries.sort(key=itemgetter("time_us"))
     _compare_dates(entries)
-    timeline = [{**each, "remarks": sentences("remarks", of_entry(each))} for each in entries]
+    timeline = [{**entry, "remarks": sentences("remarks", of_entry(entry))} for entry in entries]
     return {"timeline": timeline, "links": links}
 
 
@@ -92,7 +96,7 @@ def _concerns(applied: Applied, twin_ids: set[str]) -> bool:
 def _writes(happening: Happening) -> Iterator[_Write]:
     operation = happening.applied.operation
     writers = (operation.create_twin, operation.update_twin, operation.migrate_twin)
-    keys = [change.path.partition("/")[0] for each in writers for change in each.changes]
+    keys = [change.path.partition("/")[0] for writer in writers for change in writer.changes]
     if operation.HasField("relate"):
         keys.append(f"{operation.relate.name}/{operation.relate.target_id}")
     twin_id, authors = happening.applied.event.subject, tuple(happening.applied.authors)
@@ -139,7 +143,9 @@ def _particulars(field: str | None, message: Any) -> Facts:
     if field in ("relate", "unrelate"):
         return _link(message.name, message.target_id, is_removal=field == "unrelate")
     if field == "update_twin" and message.changes:
-        statuses = [it for it in message.changes if it.set.WhichOneof("kind") in _STATUSES]
+        statuses = [
+            change for change in message.changes if change.set.WhichOneof("kind") in _STATUSES
+        ]
         path = (statuses or message.changes)[0].path
         return {"kind": "value", "name": path, "is_status": bool(statuses)}
     return {"name": message.name if field == "raise_event" else ""}
@@ -166,7 +172,7 @@ def _entries(happening: Happening) -> Iterator[Facts]:
         "authors": list(authors),
     }
     batches = operation.record.batches
-    if not 0 < sum(len(each.times_us) for each in batches) <= SAMPLES_LISTED_MAX:
+    if not 0 < sum(len(batch.times_us) for batch in batches) <= SAMPLES_LISTED_MAX:
         yield {**entry, "text": f"{who} {describe(operation, done=True)}"}
         return
     for batch in batches:
@@ -177,7 +183,7 @@ def _entries(happening: Happening) -> Iterator[Facts]:
 
 
 def _samples(batch: telemetry_pb2.Batch) -> Iterator[tuple[int, CanonicalValue]]:
-    others = [values.from_wire(each, _ANY_DEPTH) for each in batch.values]
+    others = [values.from_wire(wire_value, _ANY_DEPTH) for wire_value in batch.values]
     contents = [*batch.doubles, *batch.ints, *others]
     if len(contents) != len(batch.times_us) or not all(map(isfinite, batch.doubles)):
         raise LedgerError(Code.BAD_BATCH)
@@ -220,7 +226,7 @@ def _links(subject: str, entries: Sequence[Facts], states: Sequence[Facts]) -> l
         for link in twin["relationships"]
     }
     last_height = max(
-        it["height"] for it in states for twin in it["twins"] if twin["id"] == subject
+        state["height"] for state in states for twin in state["twins"] if twin["id"] == subject
     )
     links = []
     for (source, name, target), own in sorted(changes.items()):
@@ -242,7 +248,7 @@ def _links(subject: str, entries: Sequence[Facts], states: Sequence[Facts]) -> l
                 "earlier_entries": len(own),
             }
         )
-    return sorted(links, key=lambda each: (each["added"] or each["removed"])["time_us"])
+    return sorted(links, key=lambda link: (link["added"] or link["removed"])["time_us"])
 
 
 def _authorship(entry: Facts) -> Facts:
@@ -272,7 +278,7 @@ def _excuse_arrivals(timeline: Sequence[Facts]) -> None:
 
     A data logger is often read only when its shipment arrives.
     """
-    others = [each for each in timeline if each["kind"] not in ("creation", "transfer")]
+    others = [entry for entry in timeline if entry["kind"] not in ("creation", "transfer")]
     copies = [dict(entry) for entry in others]
     _mark_late(copies)
     for entry, copy in zip(others, copies, strict=True):
@@ -293,7 +299,7 @@ def _mark_late(timeline: Sequence[Facts]) -> None:
         for entry in block:
             is_alarm = entry["kind"] == "alarm"
             candidates = [*earlier, latest] if is_alarm else of_twins.get(entry["twin"], [])
-            later = (_reference(each) for each in candidates if _date_of(each) > _date_of(entry))
+            later = (_reference(other) for other in candidates if _date_of(other) > _date_of(entry))
             entry["later_than"] = next(later, None)
         earlier = [max([*earlier, latest], key=_lateness)]
         for entry in block:
@@ -321,7 +327,7 @@ def _mark_consequences(timeline: Sequence[Facts]) -> None:
             # Of "degraded" and then "failed", either may be the failure.
             if start < end or (end and entry.get("is_status")):
                 indexes = sorted({min(start, end - 1), end - 1})
-                entry["after_alarms"] = [_reference(own[each]) for each in indexes]
+                entry["after_alarms"] = [_reference(own[index]) for index in indexes]
 
 
 def _reference(entry: Facts) -> Facts:

@@ -65,7 +65,7 @@ def read_excursion(claim: ExcursionClaim, head: Checkpoint) -> Excursion:
     require(is_period and is_whole and is_rule_version(claim.rule), "its period or rule is wrong")
     with errors_as(Code.PROOF_STATE):
         version = VersionRecord.decode(_present(records.last, version_key(claim.rule)))
-        heads = {it.header.height: _head(it, claim.rule, records) for it in records.states}
+        heads = {state.header.height: _head(state, claim.rule, records) for state in records.states}
     clause = Clause(version.definition)
     require(claim.alarm in clause.alarms, "its rule does not raise its alarm")
     is_read = clause.reads(claim.series) if claim.series else not clause.series
@@ -76,8 +76,8 @@ def read_excursion(claim: ExcursionClaim, head: Checkpoint) -> Excursion:
     properties = {path: value for path, value, _ in proven}
     judge = _judge(claim, clause, records, properties)
     current, recorded = (
-        Figures.of(_episodes(claim, records, readings, judge, it), clause, judge, legs)
-        for it in (False, True)
+        Figures.of(_episodes(claim, records, readings, judge, as_recorded), clause, judge, legs)
+        for as_recorded in (False, True)
     )
     first = next(iter(recorded.excursions or current.excursions), None)
     earliest_us = min((us for us, _ in readings.current), default=claim.from_us)
@@ -90,8 +90,10 @@ def read_excursion(claim: ExcursionClaim, head: Checkpoint) -> Excursion:
         for state, origin in bound
         if state.header.height == height or _spans(origin, state, records, start_us, start_us)
     )
-    since = min(in_force, key=lambda it: it.height, default=None)
-    require(not any(it.values for it in records.states), "it has a record that it does not need")
+    since = min(in_force, key=lambda state: state.height, default=None)
+    require(
+        not any(state.values for state in records.states), "it has a record that it does not need"
+    )
     written = {path: origin for path, _, origin in proven}
     terms = Terms(version.origin, heads[records.last.header.height], since, properties, written)
     is_changed = _outline(current) != _outline(recorded)
@@ -100,7 +102,9 @@ def read_excursion(claim: ExcursionClaim, head: Checkpoint) -> Excursion:
 
 
 def _outline(figures: Figures) -> list[tuple[int, int, float | None]]:
-    return [(it.start_us, it.until_us, it.peak) for it in figures.excursions]
+    return [
+        (excursion.start_us, excursion.until_us, excursion.peak) for excursion in figures.excursions
+    ]
 
 
 def _present(state: State, key: bytes) -> bytes:
@@ -161,7 +165,12 @@ def _properties(
     first_us, last_us = min(times_us), max(times_us)
     height = readings.height_before(first_us, last_us + 1)
     for path in clause.properties:
-        leaves = ((it, key) for it in records.states for key in leaf_keys(path) if key in it.leaves)
+        leaves = (
+            (state, key)
+            for state in records.states
+            for key in leaf_keys(path)
+            if key in state.leaves
+        )
         for state, key in leaves:
             origin = Origin.read(state.leaves[key]["origin"])
             is_prior = height is not None and origin.height <= height <= state.header.height
@@ -180,7 +189,7 @@ def _judge(
     if not claim.stated:
         require(can_compute, "it lacks the figures of a clause that cannot be evaluated")
         return Judge(clause, claim.series, properties)
-    is_migrated = len({it.twin.model for it in records.states}) > 1
+    is_migrated = len({state.twin.model for state in records.states}) > 1
     require(is_migrated or not can_compute, "it states figures that can be computed")
     return None
 
@@ -199,34 +208,34 @@ def _episodes(
         return _stated(claim, readings, as_recorded=as_recorded)
     gaps = readings.holes
     # Public readings can lie within a gap. An overhang has the next period's own readings.
-    whole = (*readings.withheld, *(it for it in gaps if it.kind is not GapKind.PRIVATE))
-    holes_us = sorted([*(it.from_us for it in gaps), *(it.to_us for it in whole)])
+    whole = (*readings.withheld, *(gap for gap in gaps if gap.kind is not GapKind.PRIVATE))
+    holes_us = sorted([*(gap.from_us for gap in gaps), *(gap.to_us for gap in whole)])
     samples = readings.as_recorded() if as_recorded and readings.corrections else readings.current
     episodes = scan(judge, samples, holes_us)
     # The series' record says whether it has any reading before the period.
     span = None if readings.private else records.last.leaves.get(SERIES + claim.series)
-    for it in episodes:
-        it.is_cut_before = it.previous_us is None and not (
+    for episode in episodes:
+        episode.is_cut_before = episode.previous_us is None and not (
             span and span["earliest_us"] >= claim.from_us
         )
     return episodes
 
 
 def _stated(claim: ExcursionClaim, readings: Readings, *, as_recorded: bool) -> list[Episode]:
-    own = [it for it in claim.stated if it.as_recorded == as_recorded]
-    times_us: Sequence[int] = [us for it in own for us in (it.start_us, it.until_us)]
+    own = [stated for stated in claim.stated if stated.as_recorded == as_recorded]
+    times_us: Sequence[int] = [us for stated in own for us in (stated.start_us, stated.until_us)]
     is_ordered = all(a <= b for a, b in pairwise([claim.from_us, *times_us, claim.to_us]))
     require(is_ordered and len(own) <= STATED_MAX, "its stated figures are not of its period")
     # The first reading after a withheld period may go on with an episode of that period.
     edges_us, read_us = {claim.from_us}, sorted(us for us, _ in readings.current)
     shortened_us = [readings.from_us] * (readings.from_us > claim.from_us)
-    for edge_us in (*shortened_us, *(it.to_us for it in readings.withheld)):
+    for edge_us in (*shortened_us, *(period.to_us for period in readings.withheld)):
         at = bisect_left(read_us, edge_us)
         edges_us.update([edge_us, *read_us[at : at + 1]])
     return [
         Episode(
-            *(it.start_us, it.until_us, None, it.is_open, it.peak),
-            is_cut_before=it.start_us in edges_us,
+            *(stated.start_us, stated.until_us, None, stated.is_open, stated.peak),
+            is_cut_before=stated.start_us in edges_us,
         )
-        for it in own
+        for stated in own
     ]

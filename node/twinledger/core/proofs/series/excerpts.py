@@ -45,7 +45,7 @@ def require(condition: object, fault: str) -> None:
 
 def seal_in(record: Day, number: int) -> Seal:
     """Returns the seal with a number, or raises PROOF_STATE."""
-    seals = [each for each in record.seals if each.number == number]
+    seals = [seal for seal in record.seals if seal.number == number]
     require(seals, "it names a seal that the ledger does not have")
     return seals[0]
 
@@ -105,7 +105,12 @@ def evident_refusal(leaf: Leaf, day: int, entry: SegmentEntry, it: SeriesBinding
 def seal_word(record: Day, seal: Seal, day: int, span: Span) -> SealWord:
     """Returns who stands for a seal and who against it. Sealing again ends no dispute."""
     vouchers = seal.vouchers
-    against = {it for each in record.seals for it in each.disputed if member_of(it) not in vouchers}
+    against = {
+        identity
+        for seal in record.seals
+        for identity in seal.disputed
+        if member_of(identity) not in vouchers
+    }
     holders = sorted(filter(span.binding.is_held_by, vouchers))
     return SealWord(day, span.number, seal.number, tuple(holders), tuple(sorted(against)))
 
@@ -146,9 +151,9 @@ class DayContent:
             for span in scope.spans:
                 keys += self._add_sealed(span, excerpt)
                 self.seals.append(word := seal_word(record, seal, self.day, span))
-                for each in word.disputers:
+                for disputer in word.disputers:
                     hours = span.hours(self.day)
-                    self.gaps.append(Gap.of_hours(GapKind.DISPUTED, self.day, hours, each))
+                    self.gaps.append(Gap.of_hours(GapKind.DISPUTED, self.day, hours, disputer))
             require_only(excerpt, keys)
         for segment in checked_segments(scope, links, proof.segments):
             self._add_segment(scope, *segment)
@@ -159,7 +164,7 @@ class DayContent:
         lists = [MISSING_KEY, span.slot | OMITTED_PART]
         if excerpt.hiding(lists):
             self._lack(GapKind.MISSING, keys)
-        for omission in [Omission.read(it) for key in lists for it in notes_at(excerpt, key)]:
+        for omission in [Omission.read(note) for key in lists for note in notes_at(excerpt, key)]:
             if omission.concerns(span.slot, hours):
                 self.gaps.append(omission_gap(omission, self.day, hours))
         if self._scope.sums_up_day(self.day) and whole in excerpt.figures:
@@ -180,8 +185,14 @@ class DayContent:
     def _add_segment(
         self, scope: DayScope, entry: SegmentEntry, excerpt: Excerpt, proof: SegmentProof
     ) -> None:
-        author, refused = entry.origin.authors[0], {it.key: it.code for it in proof.refused}
-        require([it.key for it in proof.refused] == sorted(refused), "refusals are out of order")
+        author, refused = (
+            entry.origin.authors[0],
+            {refusal.key: refusal.code for refusal in proof.refused},
+        )
+        require(
+            [refusal.key for refusal in proof.refused] == sorted(refused),
+            "refusals are out of order",
+        )
         hidden = _hidden(excerpt, scope.keys_in(entry.root, entry.hours))
         if hidden and refused.get(MISSING_KEY) == Code.BAD_SEGMENT.value:
             self._lack(GapKind.REFUSED, hidden, author, refused.pop(MISSING_KEY))
@@ -217,6 +228,8 @@ def _hidden(excerpt: Excerpt, keys: list[int]) -> list[int]:
 
 
 def _check_sealed(leaf: Leaf, day: int) -> None:
-    times_us = leaf.times_us + [SealedCorrection.read(it).change.time_us for it in leaf.notes]
-    is_within = {each // HOUR_US for each in times_us} <= {day * HOURS + (leaf.key & PART_MASK)}
+    times_us = leaf.times_us + [SealedCorrection.read(note).change.time_us for note in leaf.notes]
+    is_within = {time_us // HOUR_US for time_us in times_us} <= {
+        day * HOURS + (leaf.key & PART_MASK)
+    }
     require(is_within and len(leaf.segments) == len(leaf.values), "a sealed hour is malformed")

@@ -33,12 +33,12 @@ def say(template: str, *arguments: object) -> str:
 
 def variants(name: str) -> list[str]:
     """Returns the keys of the templates `name[key]`, in the catalogue's order."""
-    return [each[len(name) + 1 : -1] for each in SOURCES if each.startswith(f"{name}[")]
+    return [source[len(name) + 1 : -1] for source in SOURCES if source.startswith(f"{name}[")]
 
 
 def complete(name: str, choices: Iterable[Any]) -> None:
     """Raises INTERNAL unless a template has a variant for the `name` of every choice."""
-    missing = [each.name for each in choices if f"{name}[{each.name}]" not in SOURCES]
+    missing = [choice.name for choice in choices if f"{name}[{choice.name}]" not in SOURCES]
     invariant(not missing, f"the template {name} has no words for {', '.join(missing)}")
 
 
@@ -84,18 +84,18 @@ def _flat(items: Iterable[Any]) -> list[Any]:
 
 
 def _for(scope: Scope, name: str, items: Tree, body: Tree) -> list[Any]:
-    return _flat(_evaluate(body, {**scope, name: each}) for each in _evaluate(items, scope))
+    return _flat(_evaluate(body, {**scope, name: item}) for item in _evaluate(items, scope))
 
 
 def _call(scope: Scope, name: str, *trees: Tree) -> Any:
-    arguments = [_evaluate(each, scope) for each in trees]
+    arguments = [_evaluate(argument, scope) for argument in trees]
     return FUNCTIONS[name](*arguments) if name in FUNCTIONS else sentences(name, *arguments)
 
 
 def _until(is_true: bool, scope: Scope, operands: Iterable[Tree]) -> Any:
     """Returns the first operand that is true, or false; or else the last."""
-    for each in operands:
-        if bool(result := _evaluate(each, scope)) is is_true:
+    for operand in operands:
+        if bool(result := _evaluate(operand, scope)) is is_true:
             break
     return result
 
@@ -108,8 +108,10 @@ FUNCTIONS: Final[dict[str, Callable[..., Any]]] = {
 _KINDS: Final[dict[str, Callable[..., Any]]] = {
     "name": dict.__getitem__,
     "field": lambda scope, owner, name: functions.field(_evaluate(owner, scope), name),
-    "text": lambda scope, *parts: "".join([functions.text(_evaluate(it, scope)) for it in parts]),
-    "list": lambda scope, *items: _flat([_evaluate(each, scope) for each in items]),
+    "text": lambda scope, *parts: "".join(
+        [functions.text(_evaluate(part, scope)) for part in parts]
+    ),
+    "list": lambda scope, *items: _flat([_evaluate(item, scope) for item in items]),
     "let": lambda scope, name, content: scope.update({name: _evaluate(content, scope)}),
     "if": lambda scope, test, yes, no: _evaluate(yes if _evaluate(test, scope) else no, scope),
     "and": lambda scope, *operands: _until(False, scope, operands),

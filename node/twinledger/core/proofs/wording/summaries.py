@@ -72,7 +72,8 @@ def _transactions(claim: claims.TransactionsClaim, _: Facts) -> Shape:
         {
             "header": BlockHeader.decode(block.block.header),
             "outcomes": [
-                outcome(it.transaction, it.receipt, it.effects) for it in block.transactions
+                outcome(proven.transaction, proven.receipt, proven.effects)
+                for proven in block.transactions
             ],
         }
         for block in claim.blocks
@@ -94,15 +95,16 @@ def _parts(_: claims.Claim, facts: Facts) -> Shape:
 
 
 def _history(claim: claims.HistoryClaim, facts: Facts) -> Shape:
-    pruned = sum(each["pruned"] for each in facts["updates"])
+    pruned = sum(update["pruned"] for update in facts["updates"])
     return {**twin_leaves(facts["twin"]), "updates": [*_updates(claim)], "pruned": pruned}
 
 
 def _updates(claim: claims.HistoryClaim) -> Iterator[Shape]:
     signed: dict[bytes, Shape] = {
-        transaction_id(it.body): _transaction(it) for it in claim.transactions
+        transaction_id(transaction.body): _transaction(transaction)
+        for transaction in claim.transactions
     }
-    effects = {each["id"]: each for each in map(_effect, claim.effects)}
+    effects = {effect["id"]: effect for effect in map(_effect, claim.effects)}
     for version, update in enumerate(claim.updates, start=1):
         transaction, effect = signed.get(update.transaction), effects.get(update.transaction)
         operations = transaction["body"]["operations"] if transaction else []
@@ -161,8 +163,8 @@ def _is_outcome(entry: Facts) -> bool:
 
 def _false_seal(_: claims.FalseSealClaim, facts: Facts) -> Shape:
     sides = {
-        side: {"count": it["samples"], "sum": it["sum"], "corrections": it["notes"]}
-        for side, it in (("sealed", facts["sealed"]), ("sent", facts["sent"]))
+        side: {"count": figures["samples"], "sum": figures["sum"], "corrections": figures["notes"]}
+        for side, figures in (("sealed", facts["sealed"]), ("sent", facts["sent"]))
     }
     from_us = facts["day"] * DAY_US + (facts["hour"] or 0) * HOUR_US
     fault = {"kind": facts["fault"], "from_us": from_us, **sides}
@@ -174,9 +176,9 @@ def _false_seal(_: claims.FalseSealClaim, facts: Facts) -> Shape:
 
 def models_in(claim: claims.StateClaim) -> list[ModelRecord]:
     """Returns the models if a claim is that of models and nothing else; or raises DATA_DAMAGED."""
-    if not all(each.key.startswith(MODELS) and each.value for each in claim.values):
+    if not all(proven.key.startswith(MODELS) and proven.value for proven in claim.values):
         return []
-    return [ModelRecord.decode(each.value or b"") for each in claim.values]
+    return [ModelRecord.decode(proven.value or b"") for proven in claim.values]
 
 
 def approval_in(claim: claims.Claim) -> ApprovalRecord | None:
@@ -205,12 +207,12 @@ def _model(record: ModelRecord) -> Shape:
     model = record.model
     parts = [
         {
-            "kind": each.kind,
-            "path": each.path,
-            "is_writable": each.content.property.writable,
-            "type": " in ".join(filter(None, (each.type_text, each.unit()))),
+            "kind": part.kind,
+            "path": part.path,
+            "is_writable": part.content.property.writable,
+            "type": " in ".join(filter(None, (part.type_text, part.unit()))),
         }
-        for each in own_parts(model)
+        for part in own_parts(model)
     ]
     names = {"id": model.id, "extends": [*model.extends], "needs": [*read_model(model).needs]}
     return {**names, "origin": record.origin, "parts": parts}
@@ -220,7 +222,7 @@ _SHAPES: Final[dict[str, Callable[[Any, Facts], Shape]]] = {
     "head": lambda _, facts: {
         "consortium": {
             "name": facts["consortium"],
-            "members": [{"name": it} for it in facts["members"]],
+            "members": [{"name": name} for name in facts["members"]],
         }
     },
     "twin": lambda _, facts: twin_leaves(facts["twin"]),

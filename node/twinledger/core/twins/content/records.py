@@ -102,11 +102,11 @@ class Content:
     @property
     def present_holders(self) -> tuple[MemberName, ...]:
         """The members that may hold the newest version, even if they left the consortium."""
-        return tuple([each.member for each in self.holders if each.since])
+        return tuple([holder.member for holder in self.holders if holder.since])
 
     def holder(self, member: str) -> Holder | None:
         """Returns the entry of a member that holds or held it, or None."""
-        return next((each for each in self.holders if each.member == member), None)
+        return next((holder for holder in self.holders if holder.member == member), None)
 
     def encode(self, salt: bytes) -> bytes:
         """Returns its record in the state."""
@@ -114,7 +114,7 @@ class Content:
             encode(self.commitment),
             encode(self.erased_through),
             encode(None) if self.erasure is None else self.erasure.encode(),
-            encode([[each.member, each.since, each.asked] for each in self.holders]),
+            encode([[holder.member, holder.since, holder.asked] for holder in self.holders]),
             encode(self.number),
             self.origin.encode(),
             encode(self.provider),
@@ -139,7 +139,7 @@ class Content:
             origin=Origin.read(record["origin"]),
             readers=tuple(record["readers"]),
             provider=record["provider"],
-            holders=tuple([_read_holder(each) for each in record["holders"]]),
+            holders=tuple([_read_holder(item) for item in record["holders"]]),
             erased_through=record["erased_through"],
             erasure=None if record["erasure"] is None else Origin.read(record["erasure"]),
         )

@@ -107,7 +107,7 @@ def _canonical(item: Any) -> CanonicalValue:
     """Returns a message as the map of its fields that are set. ``Model(**map)`` restores it."""
     if isinstance(item, Message):
         return {field.name: _canonical(value) for field, value in item.ListFields()}
-    return item if isinstance(item, int | str) else [_canonical(each) for each in item]
+    return item if isinstance(item, int | str) else [_canonical(element) for element in item]
 
 
 class _Reader:
@@ -191,11 +191,11 @@ class _Reader:
 
     def _enum_words(self, enum: model_pb2.EnumSchema) -> list[str]:
         self._names(enum.values)
-        kinds = {each.value.WhichOneof("kind") for each in enum.values}
+        kinds = {option.value.WhichOneof("kind") for option in enum.values}
         if kinds == {"int_value"}:
-            words = [enum_word(each.value.int_value) for each in enum.values]
+            words = [enum_word(option.value.int_value) for option in enum.values]
         elif kinds <= {"string_value"}:
-            words = [enum_word(each.value.string_value) for each in enum.values]
+            words = [enum_word(option.value.string_value) for option in enum.values]
         else:
             raise self._invalid("the values of an enum must be all ints or all strings")
         self._distinct(words)

@@ -86,7 +86,8 @@ def plain_values(operations: Sequence[parsed.ParsedOperation]) -> Iterator[Plain
     for index, operation in enumerate(operations):
         if operation.kind.message is operation_pb2.AskApproval:
             yield from (
-                it._replace(operation=index) for it in plain_values(operation.value.operations)
+                plain._replace(operation=index)
+                for plain in plain_values(operation.value.operations)
             )
         elif operation.kind.message in CARRIERS:
             for change in operation.value.changes:
@@ -99,7 +100,8 @@ def plain_samples(operations: Sequence[parsed.ParsedOperation]) -> Iterator[Plai
     for index, operation in enumerate(operations):
         if operation.kind.message is operation_pb2.AskApproval:
             yield from (
-                it._replace(operation=index) for it in plain_samples(operation.value.operations)
+                plain._replace(operation=index)
+                for plain in plain_samples(operation.value.operations)
             )
         elif operation.kind.message in SAMPLE_CARRIERS:
             for series in _series_with_values(operation):
@@ -111,8 +113,8 @@ def plain_samples(operations: Sequence[parsed.ParsedOperation]) -> Iterator[Plai
 def _series_with_values(operation: parsed.ParsedOperation) -> Iterable[PropertyPath]:
     value = operation.value
     if operation.kind.message is telemetry_pb2.Record:
-        return dict.fromkeys(each.series for each in value.batches)
-    return () if all(each.withdrawn for each in value.changes) else (value.hour.series,)
+        return dict.fromkeys(batch.series for batch in value.batches)
+    return () if all(change.withdrawn for change in value.changes) else (value.hour.series,)
 
 
 def undeclared_value(
@@ -126,8 +128,12 @@ def undeclared_value(
     for value in plain_samples(operations):
         if needs_declaration(state, value) or puts.meets(value.twin_id, value.change.rule_path):
             return value
-    erasures = [it.value for it in operations if it.kind.message is content_pb2.EraseContent]
-    erased = {(each.twin_id, each.path) for each in erasures}
+    erasures = [
+        operation.value
+        for operation in operations
+        if operation.kind.message is content_pb2.EraseContent
+    ]
+    erased = {(erasure.twin_id, erasure.path) for erasure in erasures}
     for value in plain_values(operations):
         is_erased_here = (value.twin_id, value.change.rule_path) in erased
         if needs_declaration(state, value) and not is_erased_here:
@@ -186,7 +192,9 @@ def is_private(state: CountedState, value: PlainValue) -> bool:
 def meets_content(state: CountedState, value: PlainValue) -> bool:
     """Returns whether a private property, even an erased one, is at, above or below its path."""
     twin_id, path = value.twin_id, value.change.rule_path
-    return any(tallies.meets_content(state, twin_id, path, erased=each) for each in (False, True))
+    return any(
+        tallies.meets_content(state, twin_id, path, erased=erased) for erased in (False, True)
+    )
 
 
 def is_public(state: CountedState, value: PlainValue) -> bool:
@@ -208,8 +216,12 @@ class PutPaths:
     @classmethod
     def of(cls, operations: Sequence[parsed.ParsedOperation]) -> PutPaths:
         """Returns those of parsed operations."""
-        puts = [each.value for each in operations if each.kind.message is content_pb2.PutContent]
-        return cls((each.twin_id, each.path) for each in puts)
+        puts = [
+            operation.value
+            for operation in operations
+            if operation.kind.message is content_pb2.PutContent
+        ]
+        return cls((put.twin_id, put.path) for put in puts)
 
     def meets(self, twin_id: str, path: str) -> bool:
         """Returns whether one of them lies at, above or below a path."""

@@ -102,7 +102,11 @@ class SeriesBinding:
     def present_readers(self) -> tuple[str, ...]:
         """The subjects that may read it now."""
         removed = dict(self.removed)
-        return () if self.erased else tuple([it for it in self.readers if it not in removed])
+        return (
+            ()
+            if self.erased
+            else tuple([reader for reader in self.readers if reader not in removed])
+        )
 
     def is_held_by(self, member: str) -> bool:
         """Returns whether a member's node and mirrors may have its samples."""
@@ -113,7 +117,13 @@ class SeriesBinding:
         if not is_holder(self.readers, member) or self.is_held_by(member):
             return 0
         removed = dict(self.removed)
-        return max([removed.get(it, self.erased) for it in self.readers if is_holder([it], member)])
+        return max(
+            [
+                removed.get(reader, self.erased)
+                for reader in self.readers
+                if is_holder([reader], member)
+            ]
+        )
 
     def is_read_by(self, caller: IdentityRecord) -> bool:
         """Returns whether an identity is a reader. The twin's access rules apply as well.
@@ -137,18 +147,20 @@ def narrowed(bindings: Sequence[SeriesBinding]) -> tuple[SeriesBinding, ...]:
     This tells readers where samples can be. Which samples count depends on the record alone.
     """
     return tuple(
-        _narrowed(it, bindings[after:]) if it.closed and it.custodian and not it.erased else it
-        for after, it in enumerate(bindings, 1)
+        _narrowed(binding, bindings[after:])
+        if binding.closed and binding.custodian and not binding.erased
+        else binding
+        for after, binding in enumerate(bindings, 1)
     )
 
 
 def _narrowed(it: SeriesBinding, rest: Sequence[SeriesBinding]) -> SeriesBinding:
     to_us, reach_us = it.to_us, it.reach_us
-    for each in (each for each in rest if each.begun >= it.closed):
-        if each.custodian != it.custodian and it.from_us <= each.from_us < each.to_us:
-            to_us = min(to_us, each.from_us)
-        if each.handed_us and each.begun <= each.ended:  # the time of a block from `closed` on
-            reach_us = min(reach_us, each.handed_us)
+    for later in (other for other in rest if other.begun >= it.closed):
+        if later.custodian != it.custodian and it.from_us <= later.from_us < later.to_us:
+            to_us = min(to_us, later.from_us)
+        if later.handed_us and later.begun <= later.ended:  # the time of a block from `closed` on
+            reach_us = min(reach_us, later.handed_us)
     return replace(it, to_us=to_us, handed_us=reach_us, ended=it.closed) if to_us < it.to_us else it
 
 
@@ -200,23 +212,25 @@ class PrivateSeries:
     @property
     def current(self) -> SeriesBinding | None:
         """The binding for new samples; None after a sale or an erasure."""
-        return next((it for it in self.bindings if not it.ended and not it.closed), None)
+        return next(
+            (binding for binding in self.bindings if not binding.ended and not binding.closed), None
+        )
 
     @property
     def latest(self) -> SeriesBinding:
         """The current binding, or else the one that was current last."""
-        return max(reversed(self.bindings), key=lambda each: each.to_us)
+        return max(reversed(self.bindings), key=lambda binding: binding.to_us)
 
     def slots(self, twin_number: int) -> dict[int, SeriesBinding]:
         """Returns its bindings by the key that stands for each in segments."""
         return {
-            KeyParts(twin_number, self.number, position).key: each
-            for position, each in enumerate(self.bindings)
+            KeyParts(twin_number, self.number, position).key: binding
+            for position, binding in enumerate(self.bindings)
         }
 
     def encode(self, salt: bytes) -> bytes:
         """Returns its record in the state."""
-        bindings = encode([_binding_value(each) for each in self.bindings])
+        bindings = encode([_binding_value(binding) for binding in self.bindings])
         return PRIVATE_SERIES_FORM.join(
             bindings, encode(self.number), self.origin.encode(), encode(salt)
         )
@@ -298,7 +312,7 @@ def twin_number_key(number: int) -> bytes:
 
 def erased_count(series: PrivateSeries) -> int:
     """Returns how many bindings of a series are erased."""
-    return sum(each.erased > 0 for each in series.bindings)
+    return sum(binding.erased > 0 for binding in series.bindings)
 
 
 def twin_count(raw: bytes | None) -> int:
@@ -351,4 +365,4 @@ def private_series_of(state: StateView, twin_id: str) -> list[PrivateSeries]:
     """Returns all private series of a twin, by their numbers."""
     twin = find_private_twin(state, twin_id)
     records = [find_private_series(state, twin_id, name) for name in twin.series] if twin else []
-    return [each for each in records if each is not None]
+    return [record for record in records if record is not None]

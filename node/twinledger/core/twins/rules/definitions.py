@@ -175,7 +175,7 @@ class Edition2Clauses:
     ) -> None:
         paths = condition.paths
         computed = [p for action in actions for node in action.expressions for p in node.paths]
-        related = {related_path(each)[0] for each in paths if each.startswith(RELATED)}
+        related = {related_path(path)[0] for path in paths if path.startswith(RELATED)}
         self.terms: Final = terms
         self.duration_us: Final = duration_us
         self.silent: Final = silent
@@ -184,12 +184,12 @@ class Edition2Clauses:
         self.writes_without_grant: Final = writes_without_grant
         self.condition_paths: Final[tuple[str, ...]] = own_paths(paths)
         self.series_paths: Final[list[str]] = [
-            each for each in own_paths([*paths, *computed]) if each.startswith("telemetry/")
+            path for path in own_paths([*paths, *computed]) if path.startswith("telemetry/")
         ]
-        self.series_segments: Final[int] = sum([it.count("/") + 1 for it in self.series_paths])
+        self.series_segments: Final[int] = sum([path.count("/") + 1 for path in self.series_paths])
         self.active_paths: Final[frozenset[str]] = frozenset(self.condition_paths)
         self.relationships: Final[list[str]] = sorted(related)
-        self.reads_before: Final[bool] = any(each.startswith(BEFORE) for each in paths)
+        self.reads_before: Final[bool] = any(path.startswith(BEFORE) for path in paths)
         self.is_restless: Final[bool] = len(actions) > 0 and (
             len(silent) > 0 or len(related) > 0 or condition.reads_now
         )
@@ -246,12 +246,14 @@ class Definition:
         self.dead_time_us: Final = dead_time_us
         self.actions: Final = actions
         self.second: Final = second
-        self.fan_out: Final[Action | None] = next((it for it in actions if it.each), None)
+        self.fan_out: Final[Action | None] = next(
+            (action for action in actions if action.each), None
+        )
 
     @property
     def expressions(self) -> list[Node]:
         """All its expressions, those of its actions included."""
-        return [self.expression, *[node for each in self.actions for node in each.expressions]]
+        return [self.expression, *[node for action in self.actions for node in action.expressions]]
 
     @property
     def paths(self) -> tuple[str, ...]:
@@ -266,21 +268,29 @@ class Definition:
     @property
     def relationships(self) -> list[str]:
         """The twin's relationships through which it reads or acts, ascending."""
-        read = {related_path(each)[0] for each in self.paths if each.startswith(RELATED)}
-        acted = {it.relationship for it in self.actions if it.kind is not ActionKind.CREATE}
+        read = {related_path(path)[0] for path in self.paths if path.startswith(RELATED)}
+        acted = {
+            action.relationship for action in self.actions if action.kind is not ActionKind.CREATE
+        }
         return sorted((read | acted) - {""})
 
     def protectable(self, word: str) -> tuple[str, ...]:
         """Returns the own twin's paths, or the alarms, that one of `PROTECTABLE` means."""
         if word == ALARMS:
-            return tuple(sorted({it.name for it in self.actions if it.kind is ActionKind.RAISE}))
+            return tuple(
+                sorted({action.name for action in self.actions if action.kind is ActionKind.RAISE})
+            )
         if word == RESULTS:
-            own = [it for it in self.actions if it.kind is ActionKind.SET and not it.relationship]
+            own = [
+                action
+                for action in self.actions
+                if action.kind is ActionKind.SET and not action.relationship
+            ]
             paths = {path for action in own for path, _ in action.assignments}
             return tuple(sorted((paths | {self.path}) - {""}))
         wants_series = word == READINGS
         return tuple(
-            [it for it in self.watched_paths if it.startswith("telemetry/") == wants_series]
+            [path for path in self.watched_paths if path.startswith("telemetry/") == wants_series]
         )
 
     @property
@@ -371,7 +381,7 @@ def definition_from_canonical(scope: str, fields: Any) -> Definition:
     """Reads what `Definition.to_canonical` returned, or raises DATA_DAMAGED."""
     try:
         expression, second = node_from_canonical(fields["expression"]), None
-        actions = tuple([_action_from_canonical(each) for each in fields["actions"]])
+        actions = tuple([_action_from_canonical(item) for item in fields["actions"]])
         if more := fields.get("second"):
             terms = Terms(more["follows"], tuple(more["parties"]))
             second = Edition2Clauses(
@@ -398,7 +408,7 @@ def _action_from_canonical(fields: Any) -> Action:
         fields["name"],
         None if fields["value"] is None else node_from_canonical(fields["value"]),
         fields["timeout_us"],
-        tuple([(each[0], node_from_canonical(each[1])) for each in fields["assignments"]]),
+        tuple([(pair[0], node_from_canonical(pair[1])) for pair in fields["assignments"]]),
         fields.get("each", False),
     )
 

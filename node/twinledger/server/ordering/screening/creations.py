@@ -39,14 +39,16 @@ def _only_makes_a_block(operation: ParsedOperation) -> bool:
 
 def written_twins(transaction: Transaction) -> set[TwinId]:
     """Returns those of all operations, also of the ones that are put up for approval."""
-    twin_ids = (written_twin(each) for _, each in with_asked(transaction.operations))
-    return {each for each in twin_ids if each}
+    twin_ids = (written_twin(operation) for _, operation in with_asked(transaction.operations))
+    return {twin_id for twin_id in twin_ids if twin_id}
 
 
 def created_twins(transaction: Transaction) -> set[TwinId]:
     """Returns the twins that a transaction creates, or asks others to create."""
-    operations = (each for _, each in with_asked(transaction.operations))
-    return {each.value.twin_id for each in operations if each.kind.message is CreateTwin}
+    operations = (operation for _, operation in with_asked(transaction.operations))
+    return {
+        operation.value.twin_id for operation in operations if operation.kind.message is CreateTwin
+    }
 
 
 @dataclass(slots=True)
@@ -68,7 +70,7 @@ class Creations:
             self._creators = {
                 twin_id: pending
                 for twin_id, creators in self._creators.items()
-                if (pending := [each for each in set(creators) if each in self.pool])
+                if (pending := [creator for creator in set(creators) if creator in self.pool])
             }
             self._notes_until_sweep = max(_SWEPT_MIN, len(self._creators))
 
@@ -88,4 +90,4 @@ class Creations:
         return awaited
 
     def _is_pending(self, twin_id: TwinId) -> bool:
-        return any(each in self.pool for each in self._creators.get(twin_id, ()))
+        return any(creator in self.pool for creator in self._creators.get(twin_id, ()))

@@ -40,7 +40,11 @@ class Deferring:
     def note(self, key: TransactionId, sampled: set[TwinId], turned: set[TwinId]) -> None:
         """Notes the twins that a pending transaction has samples of, and may make private."""
         if len(self._noted) > 2 * len(self.pool):
-            self._noted = {each: it for each, it in self._noted.items() if each in self.pool}
+            self._noted = {
+                transaction_id: noted
+                for transaction_id, noted in self._noted.items()
+                if transaction_id in self.pool
+            }
         if sampled or turned:
             self._noted.setdefault(key, _Noted(sampled, turned))
 
@@ -55,8 +59,8 @@ class Deferring:
         if not self._noted:
             return taken
         # The last block that was taken may not have been proposed.
-        heights = ((it, min(at, proposed)) for it, at in self._turning.items())
-        self._turning = {it: at for it, at in heights if at > executed}
+        heights = ((twin_id, min(at, proposed)) for twin_id, at in self._turning.items())
+        self._turning = {twin_id: at for twin_id, at in heights if at > executed}
         block, deferred, accounts = [], [], set[Account]()
         for pending in taken:
             sampled, turned = self._noted.get(pending.id, _NOTHING)
@@ -69,7 +73,7 @@ class Deferring:
                 self._turning |= dict.fromkeys(turned, proposed + 1)
         self._awaited = max(self._turning.values()) if deferred else 0
         self._due = [] if due else self._samples_first(deferred)
-        self.pool.requeue((each.id for each in deferred), self.pool.leadership)
+        self.pool.requeue((pending.id for pending in deferred), self.pool.leadership)
         return block
 
     def _samples_first(self, deferred: Sequence[Pending]) -> list[Pending]:

@@ -137,19 +137,21 @@ class Screening:
         """Returns the refusals of those that would expose a value, or cannot be judged now."""
         refusals = await self._exposing(prepared, party)
         if not self.takes_private_writes:
-            transactions = (each.transaction for each in prepared if each.transaction)
+            transactions = (item.transaction for item in prepared if item.transaction)
             private = filter(_is_private_write, transactions)
-            refusals |= {each.id: LedgerError(Code.PRIVACY_NEEDS_TLS) for each in private}
+            refusals |= {
+                transaction.id: LedgerError(Code.PRIVACY_NEEDS_TLS) for transaction in private
+            }
         return refusals
 
     async def _exposing(self, prepared: Sequence[Prepared], party: Hashable) -> Refusals:
         puts = self.replica.unexecuted_puts.text
         doubtful, certain = self._by_doubt(prepared) if self._series.is_on else ([], prepared)
-        unknown = [each for each in certain if not self._is_known_plain(each, puts)]
+        unknown = [item for item in certain if not self._is_known_plain(item, puts)]
         if not (doubtful or unknown):
             return {}
         # Before the disk is read, or a twin that is created meanwhile would be in neither.
-        awaited = self._creations.awaited(it.transaction for it in prepared if it.transaction)
+        awaited = self._creations.awaited(item.transaction for item in prepared if item.transaction)
         suspects = doubtful + await self._suspects(unknown, puts, awaited, party)
         if not suspects:
             return {}
@@ -161,7 +163,7 @@ class Screening:
         except LedgerError as error:
             if error.code not in _FOR_NOW:
                 raise
-            return {_transaction(each).id: error.with_traceback(None) for each in suspects}
+            return {_transaction(suspect).id: error.with_traceback(None) for suspect in suspects}
 
     def _by_doubt(self, prepared: Sequence[Prepared]) -> tuple[list[Prepared], list[Prepared]]:
         """Returns those for whose twins a series may be turning private, and the others."""
@@ -169,9 +171,9 @@ class Screening:
         if binds and MODEL_TAG in binds:
             binds = None
         doubtful, others = list[Prepared](), list[Prepared]()
-        for each in prepared:
-            is_doubtful = each.transaction and self._series.is_doubtful(each.transaction, binds)
-            (doubtful if is_doubtful else others).append(each)
+        for item in prepared:
+            is_doubtful = item.transaction and self._series.is_doubtful(item.transaction, binds)
+            (doubtful if is_doubtful else others).append(item)
         return doubtful, others
 
     def add_to_pool(self, transaction: Transaction, account: Account, reserved: int = 0) -> None:
@@ -240,11 +242,11 @@ class Screening:
         """
         unjudged = None
         for begin in range(0, len(pending), _AGAIN_AT_ONCE):
-            raws = [each.raw for each in pending[begin : begin + _AGAIN_AT_ONCE]]
+            raws = [waiting.raw for waiting in pending[begin : begin + _AGAIN_AT_ONCE]]
             prepared = await self.preparation.prepared(raws, _AGAIN)
-            for each in prepared if self._series.is_on else ():
-                if each.transaction:  # it may have come before the vote for protocol 3
-                    self._series.pooled(each.transaction)
+            for item in prepared if self._series.is_on else ():
+                if item.transaction:  # it may have come before the vote for protocol 3
+                    self._series.pooled(item.transaction)
             for transaction_id, refusal in (await self.refusals(prepared, _AGAIN.party)).items():
                 if refusal.code in _FOR_NOW:
                     unjudged = refusal
@@ -277,13 +279,15 @@ class Screening:
         blocks, learnt = self.progress.blocks, KnownPublic()
 
         def suspects_in(chain: ChainReader) -> list[Prepared]:
-            return [it for it in prepared if self._is_suspect(chain, it, puts, awaited, learnt)]
+            return [
+                item for item in prepared if self._is_suspect(chain, item, puts, awaited, learnt)
+            ]
 
         def read() -> list[Prepared]:
             with self.chain.reading() as chain:
                 return suspects_in(chain)
 
-        if fits_inline([each.raw for each in prepared]):
+        if fits_inline([item.raw for item in prepared]):
             suspects = suspects_in(self.chain)
         else:
             async with self._threads.turn(party):
@@ -304,7 +308,11 @@ class Screening:
         """Reads the disk, in any thread. `learnt` gains what it finds to be public."""
         transaction = _transaction(prepared)
         operations = transaction.operations
-        absent = {it for it in written_twins(transaction) if not self._exists(chain, it, learnt)}
+        absent = {
+            twin_id
+            for twin_id in written_twins(transaction)
+            if not self._exists(chain, twin_id, learnt)
+        }
         if absent - created_twins(transaction) - awaited.get(transaction.id, set()):
             return True
         own_puts = PutPaths.of(operations) if len(operations) > 1 else None

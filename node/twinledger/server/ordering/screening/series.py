@@ -76,18 +76,24 @@ class SeriesScreen:
         self._turning = {
             twin_id: pending
             for twin_id, noted in self._turning.items()
-            if (pending := {each: author for each, author in noted.items() if each in self.pool})
+            if (
+                pending := {
+                    transaction_id: author
+                    for transaction_id, author in noted.items()
+                    if transaction_id in self.pool
+                }
+            )
         }
         if not self._has_private:
             return not was_on
         keys = [key for key in execution.writes if key.startswith((PRIVATE_MODELS, PRIVATE_TWINS))]
         events = b"TWIN_MIGRATED", b"TWIN_TRANSFERRED"
-        moving = any(event in each for each in execution.receipts for event in events)
+        moving = any(event in receipt for receipt in execution.receipts for event in events)
         if any(key.startswith(PRIVATE_MODELS) for key in keys):
             self._plain = set()
         self._plain -= {key.removeprefix(PRIVATE_TWINS).decode() for key in keys}
         if moving:
-            self._plain -= {each.twin_id for each in execution.updates}
+            self._plain -= {update.twin_id for update in execution.updates}
         return bool(keys or moving)
 
     def pooled(self, transaction: Transaction) -> None:
@@ -109,9 +115,9 @@ class SeriesScreen:
             return False
         author, twin_ids = transaction.authors[0].identity, _twins(transaction, SAMPLE_CARRIERS)
         return bool(twin_ids) and any(
-            other == author and each in self.pool
+            other == author and transaction_id in self.pool
             for twin_id in (*twin_ids, ANY_TWIN)
-            for each, other in self._turning.get(twin_id, {}).items()
+            for transaction_id, other in self._turning.get(twin_id, {}).items()
         )
 
     def is_doubtful(self, transaction: Transaction, logged: bytes | None) -> bool:
@@ -121,7 +127,10 @@ class SeriesScreen:
         return any(
             logged is None
             or twin_id.encode() in logged
-            or any(each != transaction.id and each in self.pool for each in noted)
+            or any(
+                transaction_id != transaction.id and transaction_id in self.pool
+                for transaction_id in noted
+            )
             for twin_id in _twins(transaction, _CARRIERS)
             for noted in (self._turning.get(twin_id, ()), self._turning.get(ANY_TWIN, ()))
         )
@@ -159,9 +168,9 @@ class SeriesScreen:
         A twin that does not exist yet may be created in any member's private model.
         """
         created = _twins(transaction, {CreateTwin})
-        for index, each in with_asked(transaction.operations) if self._has_models else ():
-            if each.kind.message in SAMPLE_CARRIERS:
-                twin_id = each.value.twin_id
+        for index, operation in with_asked(transaction.operations) if self._has_models else ():
+            if operation.kind.message in SAMPLE_CARRIERS:
+                twin_id = operation.value.twin_id
                 if not (twin_id in existing or twin_id in created or find_twin(state, twin_id)):
                     return kept_out(Code.TWIN_NOT_FOUND, index)
         member = member_of(transaction.authors[0].identity)
@@ -178,5 +187,5 @@ class SeriesScreen:
 
 def _twins(transaction: Transaction, messages: Container[type]) -> set[TwinId]:
     operations = with_asked(transaction.operations)
-    values = (each.value for _, each in operations if each.kind.message in messages)
-    return {getattr(each, "twin_id", ANY_TWIN) for each in values}
+    values = (operation.value for _, operation in operations if operation.kind.message in messages)
+    return {getattr(value, "twin_id", ANY_TWIN) for value in values}

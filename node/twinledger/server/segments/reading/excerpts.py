@@ -49,14 +49,17 @@ def judged(
     excerpt, state = Excerpt(entry.root, items), files.visibility.state
     leaves, omissions = judge.leaves(state, address[1], entry, excerpt.leaves.values())
     code = Code.BAD_SEGMENT if files.is_original(*address, entry) else Code.CONTENT_UNAVAILABLE
-    omissions += [Omission.of_node(entry, code, each) for each in excerpt.hiding(keys)]
+    omissions += [Omission.of_node(entry, code, cut) for cut in excerpt.hiding(keys)]
     return Judged(items, leaves, omissions)
 
 
 def omissions_of(slot: int, day: int, omissions: Iterable[Omission]) -> list[pb.Omitted]:
     """Renders the omissions that could hold a leaf of a slot."""
-    own = (it for it in omissions if it.concerns(slot, it.hours))
-    return [pb.Omitted(author=it.author, code=it.code, day=day, hours=it.hours) for it in own]
+    own = (omission for omission in omissions if omission.concerns(slot, omission.hours))
+    return [
+        pb.Omitted(author=omission.author, code=omission.code, day=day, hours=omission.hours)
+        for omission in own
+    ]
 
 
 def _twins_in(node: bytes) -> range:
@@ -68,8 +71,8 @@ def _named(state: StateView, watcher: Watcher) -> list[int] | None:
     """Returns the numbers of the watched twins; None unless it names them all."""
     if watcher.prefix or not watcher.twin_ids:
         return None
-    twins = (bindings.find_private_twin(state, each) for each in watcher.twin_ids)
-    return sorted(each.number for each in twins if each)
+    twins = (bindings.find_private_twin(state, twin_id) for twin_id in watcher.twin_ids)
+    return sorted(twin.number for twin in twins if twin)
 
 
 def may_concern(
@@ -81,9 +84,13 @@ def may_concern(
         return False
     if watcher.prefix or not watcher.twin_ids:
         return True
-    twins = {TwinId(each): bindings.find_private_twin(state, each) for each in watcher.twin_ids}
+    twins = {
+        TwinId(twin_id): bindings.find_private_twin(state, twin_id) for twin_id in watcher.twin_ids
+    }
     numbers = _twins_in(segment.root)
-    return any(it and it.number in numbers and visibility.knows(key) for key, it in twins.items())
+    return any(
+        twin and twin.number in numbers and visibility.knows(key) for key, twin in twins.items()
+    )
 
 
 def read_excerpt(request: pb.ReadExcerptRequest, files: ReadableFiles) -> pb.ReadExcerptResponse:
@@ -112,8 +119,8 @@ def read_excerpt(request: pb.ReadExcerptRequest, files: ReadableFiles) -> pb.Rea
     elif entry:
         items, leaves, omissions = judged(files, Judge(segment.collection), address, entry, slots)
         response.excerpt.extend(items if leaves else ())
-        response.counted.extend(each.key for each in leaves)
-        present = {slot_of(each.key) for each in leaves}
+        response.counted.extend(leaf.key for leaf in leaves)
+        present = {slot_of(leaf.key) for leaf in leaves}
     else:
         code = Code.SERIES_ERASED if is_expired else Code.CONTENT_UNAVAILABLE
         omissions = [Omission(0, "", code.value, *key_range(segment.root), segment.hours)]
@@ -129,10 +136,13 @@ def _entry(entries: Iterable[SegmentEntry], request: pb.ReadExcerptRequest) -> S
 
     wanted, segment = (request.height, request.index), request.segment
     alike = takewhile(
-        lambda it: position(it) == wanted, dropwhile(lambda it: position(it) > wanted, entries)
+        lambda candidate: position(candidate) == wanted,
+        dropwhile(lambda candidate: position(candidate) > wanted, entries),
     )
     form = segment.root, segment.hours, segment.corrects
-    return next((it for it in alike if (it.root, it.hours, it.corrects) == form), None)
+    return next(
+        (entry for entry in alike if (entry.root, entry.hours, entry.corrects) == form), None
+    )
 
 
 def _slots(
@@ -157,12 +167,12 @@ def _slots(
             continue
         for series in bindings.private_series_of(state, twin_id):
             spent += len(series.bindings)
-            for slot, it in series.slots(number).items():
-                is_here = slot_of(first) <= slot <= last and it.begun < request.height
-                is_here = is_here and it.collection == request.segment.collection
-                if is_here and files.gives(twin_id, series.name, it):
+            for slot, binding in series.slots(number).items():
+                is_here = slot_of(first) <= slot <= last and binding.begun < request.height
+                is_here = is_here and binding.collection == request.segment.collection
+                if is_here and files.gives(twin_id, series.name, binding):
                     slots[slot] = str(twin_id), series.name
-                elif is_here and it.is_read_by(reader) and reads(twin_id, series.name):
+                elif is_here and binding.is_read_by(reader) and reads(twin_id, series.name):
                     raise LedgerError(Code.SERIES_IS_PRIVATE, "this node no longer holds it")
     return slots
 
@@ -176,6 +186,6 @@ def _present(file: SegmentFile | None, numbers: range) -> Iterator[int]:
         own = _twins_in(row.node)
         if own := range(max(own.start, numbers.start), own.stop):
             page = file.page(position) if len(own) > _FEW_TWINS else None
-            held = sorted({each.key >> TWIN_SHIFT for each in page.leaves}) if page else own
+            held = sorted({leaf.key >> TWIN_SHIFT for leaf in page.leaves}) if page else own
             yield from filter(own.count, held)
             numbers = range(own.stop, numbers.stop)

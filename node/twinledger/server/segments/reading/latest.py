@@ -75,10 +75,10 @@ class LatestSearch:
         for series in private_series_of(self._state, twin_id):
             if record and files.visibility.reads_series(twin_id, series.name):
                 answer = self._response.series.add(series=series.name)
-                for number, (slot, it) in enumerate(series.slots(record.number).items()):
-                    if files.gives(twin_id, series.name, it):
+                for number, (slot, binding) in enumerate(series.slots(record.number).items()):
+                    if files.gives(twin_id, series.name, binding):
                         answer.bindings.append(number)
-                        self._slots[slot] = answer, it
+                        self._slots[slot] = answer, binding
 
     def run(self) -> pb.FindLatestResponse:
         """Returns the answer, or raises OVERLOADED if the search must go on in another call."""
@@ -93,7 +93,7 @@ class LatestSearch:
                     days[day].append(name)
         for day in sorted(days, reverse=True):
             for name in days[day]:
-                if pending := [each for each in slots[name] if self._is_pending(each, day)]:
+                if pending := [slot for slot in slots[name] if self._is_pending(slot, day)]:
                     self._search_day(name, day, pending)
         self._add_excerpts()
         return self._response
@@ -108,7 +108,7 @@ class LatestSearch:
         seal = self._files.seal(name, day, record) if record else None
         count, sealed = record.segments if record else 0, seal.segments if seal else 0
         key = hash((name, day, seal and seal.number, *slots, *self._slots))
-        bits, own = self._ruled_out.add(key), [self._slots[each][0].series for each in slots]
+        bits, own = self._ruled_out.add(key), [self._slots[slot][0].series for slot in slots]
         keys = [slot | hour for slot in slots for hour in range(HOURS)]
         least_us = -1
         for entry in self._files.newest_first(name, day, sealed, count):
@@ -121,7 +121,7 @@ class LatestSearch:
                 self._ruled_out.add(key, 1 << entry.number)
                 self._spend(meets(entry.root, keys))
             else:
-                least_us = min(self._best[each].time_us for each in own)
+                least_us = min(self._best[series].time_us for series in own)
         if count > sealed:  # this node lacks the list
             self._leave_to_claim(keys, day)
         if seal and not bits & 1 and not self._search_seal(name, day, seal, keys):
@@ -144,16 +144,20 @@ class LatestSearch:
         leaves, omissions = list[Leaf](), list[Omission]()
         for node, page in file.pages(keys) if file else [(entry.root, None)]:
             omissions += [] if page else [Omission.of_node(entry, code, node)]
-            leaves += [it for it in page.leaves if slot_of(it.key) in wanted] if page else []
+            leaves += [leaf for leaf in page.leaves if slot_of(leaf.key) in wanted] if page else []
         leaves = [
-            it for it in leaves if not it.times_us or self._rank(it, entry) > self._of(it.key)
+            leaf
+            for leaf in leaves
+            if not leaf.times_us or self._rank(leaf, entry) > self._of(leaf.key)
         ]
         leaves, refused = self._judges[name].leaves(self._state, day, entry, leaves)
         for slot in slots if omissions or refused else ():
             known = self._slots[slot][0].omitted
             if self._of(slot).time_us <= _bound_us(day, entry):
                 known.extend(
-                    it for it in omissions_of(slot, day, omissions + refused) if it not in known
+                    omission
+                    for omission in omissions_of(slot, day, omissions + refused)
+                    if omission not in known
                 )
         for leaf in leaves:
             if entry.corrects:
@@ -176,9 +180,9 @@ class LatestSearch:
         for node, page in file.pages(keys) if file else [(seal.root, None)]:
             first, last = key_range(node)
             if page:
-                present += [each.key for each in page.leaves if each.key in wanted]
+                present += [leaf.key for leaf in page.leaves if leaf.key in wanted]
             else:
-                present += [each for each in keys if first <= each <= last]
+                present += [key for key in keys if first <= key <= last]
         self._leave_to_claim(present, day)
         return bool(present)
 

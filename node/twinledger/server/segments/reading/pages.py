@@ -42,8 +42,8 @@ _SAMPLE_BYTES: Final = 16
 
 
 def _cost(file: SegmentFile | None, keys: list[int]) -> int:
-    rows = [file.rows[each] for each in file.pages_with(keys)] if file else []
-    return max(FILE_COST, sum(max(it.samples, it.expanded // _SAMPLE_BYTES) for it in rows))
+    rows = [file.rows[number] for number in file.pages_with(keys)] if file else []
+    return max(FILE_COST, sum(max(row.samples, row.expanded // _SAMPLE_BYTES) for row in rows))
 
 
 @dataclass(kw_only=True)
@@ -64,7 +64,7 @@ class _Piece(ReadableFiles):
         if self._position < self.first_file or self.next_file:
             return None
         file = super().open(collection, day, of)
-        self._spent += _cost(file, [key for it in self.spans for key in it.keys(day, of.hours)])
+        self._spent += _cost(file, [key for span in self.spans for key in span.keys(day, of.hours)])
         if self._position == self.first_file:
             self._began_s = time.monotonic()
         elif self._spent > PAGE_COST or time.monotonic() - self._began_s > _PIECE_SECONDS:
@@ -90,8 +90,8 @@ def series_page(permitted: PermittedClaims, files: ReadableFiles, request: Any) 
     for name in several or [asked.series]:
         record = bindings.find_private_series(state, twin_id, names.path(name, PATH_DEPTH_MAX))
         every = scope.spans(record, twin.number) if twin and record else ()
-        spans += [each for each in every if files.gives(twin_id, name, each.binding)]
-    spans.sort(key=lambda each: each.slot)
+        spans += [span for span in every if files.gives(twin_id, name, span.binding)]
+    spans.sort(key=lambda span: span.slot)
     if request.page.only_number:
         if twin is None or not spans:
             raise LedgerError(Code.SERIES_IS_PRIVATE, twin_id)
@@ -99,7 +99,7 @@ def series_page(permitted: PermittedClaims, files: ReadableFiles, request: Any) 
         return pb.ProveResponse(claim=encode_claim(number))
     if not (first_file := request.page.first_file):
         asked.to_us = _page_end(files, spans) or asked.to_us
-    spans = [each._replace(to_us=min(each.to_us, asked.to_us)) for each in spans]
+    spans = [span._replace(to_us=min(span.to_us, asked.to_us)) for span in spans]
     piece = _Piece(files.held, files.visibility, files.lacking, spans=spans, first_file=first_file)
     claim = _claim(permitted, piece, asked, several)
     piece.require_unsealed(asked.height if asked.HasField("height") and not first_file else None)
@@ -111,7 +111,7 @@ def _claim(
 ) -> SeriesClaim:
     twin_id, series = names.twin_id(asked.twin_id), several or [asked.series]
     height = asked.height if asked.HasField("height") else None
-    keys = [bindings.private_leaf_key(each).encode() for each in series]
+    keys = [bindings.private_leaf_key(name).encode() for name in series]
     for key in keys:
         permitted.visibility.require_leaf(twin_id, key)
     builder, state = permitted.builder, files.visibility.state
@@ -143,11 +143,13 @@ class _SeveralScope(Scope):
 
 def _page_end(files: ReadableFiles, spans: list[Span]) -> int | None:
     """Returns the beginning of the first hour that does not fit, if there is one."""
-    ids, spent = {each.binding.collection for each in spans}, 0
-    collections = filter(None, (find_collection(files.visibility.state, each) for each in ids))
-    for day, scopes in groupby(day_scopes(spans, collections), lambda each: each.day):
+    ids, spent = {span.binding.collection for span in spans}, 0
+    collections = filter(
+        None, (find_collection(files.visibility.state, collection_id) for collection_id in ids)
+    )
+    for day, scopes in groupby(day_scopes(spans, collections), lambda scope: scope.day):
         day_us: int = day * DAY_US
-        costs = sum((_hourly_costs(files, each) for each in scopes), Counter[int]())
+        costs = sum((_hourly_costs(files, scope) for scope in scopes), Counter[int]())
         if spent and spent + costs.total() > PAGE_COST:
             return day_us  # a whole sealed day is proven by one leaf
         for hour, cost in sorted(costs.items()):
@@ -164,14 +166,14 @@ def _hourly_costs(files: ReadableFiles, scope: DayScope) -> Counter[int]:
     if record is None or day < files.first_kept_day(scope.keep_days):
         return costs
     keys = [key for span in spans for key in span.keys(day)]
-    hours = [hour for hour in range(HOURS) if any(it.hours(day) >> hour & 1 for it in spans)]
+    hours = [hour for hour in range(HOURS) if any(span.hours(day) >> hour & 1 for span in spans)]
     seal = files.seal(collection, day, record)
     sealed = seal.segments if seal else 0
     entries = files.entries(collection, day, sealed) if sealed < record.segments else ()
     file = files.open(collection, day, seal) if seal else None
     shared = _cost(file, keys) + _LINK_COST * (len(entries) + (len(file.rows) if file else 0))
     costs.update(dict.fromkeys(hours, shared // len(hours) + 1))
-    for bits, count in Counter(it.hours for it in entries if meets(it.root, keys)).items():
+    for bits, count in Counter(entry.hours for entry in entries if meets(entry.root, keys)).items():
         touched = [hour for hour in hours if bits >> hour & 1]
         costs.update({hour: count * FILE_COST // len(touched) for hour in touched})
     return costs

@@ -85,9 +85,9 @@ class ReadableFiles:
         used = None
         with suppress_codes(*_NOT_HERE):
             used = self.held.seal(self.visibility.state, collection, day)
-        if used and all(it.number < used.number for it in record.seals):
+        if used and all(seal.number < used.number for seal in record.seals):
             self.sealed_later.add((collection, day))
-        return next((it for it in record.seals if used and it.number == used.number), None)
+        return next((seal for seal in record.seals if used and seal.number == used.number), None)
 
     def require_unsealed(self, height: int | None) -> None:
         """Raises if a later seal has replaced what a claim lacks, so that its gap would be untrue.
@@ -144,6 +144,6 @@ class SeriesReads:
             result = await self.threads.run(caller.sender, on_state)
             if not lacking:
                 return result
-        days = sorted(lacking, key=lambda each: each[1])[-_OBTAINED_DAYS_MAX:]
-        await asyncio.gather(*(self.segments.obtain(*each) for each in days))
+        days = sorted(lacking, key=lambda pair: pair[1])[-_OBTAINED_DAYS_MAX:]
+        await asyncio.gather(*(self.segments.obtain(*pair) for pair in days))
         return await self.threads.run(caller.sender, on_state)

@@ -301,7 +301,11 @@ class ChainStore(ChainReader):
     def locations(self, transaction_ids: Iterable[TransactionId]) -> dict[TransactionId, Location]:
         """Returns the locations of those transactions that are in blocks."""
         with self.reading() as chain:
-            return {each: at for each in transaction_ids if (at := chain.location(each))}
+            return {
+                transaction_id: at
+                for transaction_id in transaction_ids
+                if (at := chain.location(transaction_id))
+            }
 
     def resume(self) -> None:
         """Continues a stored chain. Only audits do so without checking it against a log."""

@@ -119,8 +119,8 @@ class SegmentStore:
     def named(self, day: DayId, name: str) -> Copy | None:
         """Returns the copy with one of `names`; None if its key or its bytes are lost."""
         with self.locked(day):
-            whole = [each for each in self._keys(day, name) if paths.exists(each.path)]
-        return max(whole, key=lambda each: each.label.generation, default=None)
+            whole = [copy for copy in self._keys(day, name) if paths.exists(copy.path)]
+        return max(whole, key=lambda copy: copy.label.generation, default=None)
 
     def sole_copy(self, day: DayId, name: str) -> Copy | None:
         """Returns what `named` does, after destroying any other key of that name."""
@@ -166,8 +166,10 @@ class SegmentStore:
             drop_saved_mark(files.key)
 
     def _keys(self, day: DayId, name: str) -> list[Copy]:
-        copies = [Copy.load(day, self._files(day, name, each), self.epoch) for each in (0, 1)]
-        return [each for each in copies if each is not None]
+        copies = [
+            Copy.load(day, self._files(day, name, generation), self.epoch) for generation in (0, 1)
+        ]
+        return [copy for copy in copies if copy is not None]
 
     def _files(self, day: DayId, name: str, generation: int) -> ItemFiles:
         return ItemFiles(*self._folders(day), f"{name}-{generation % 2}")
@@ -184,19 +186,23 @@ class SegmentStore:
 
     def collections(self) -> list[str]:
         """Returns the collections of which anything is on the disk."""
-        return [each for each in self.listed("") if re.fullmatch("[0-9a-f]{32}", each)]
+        return [name for name in self.listed("") if re.fullmatch("[0-9a-f]{32}", name)]
 
     def days(self, collection: str) -> list[DayId]:
         """Returns the days of which anything is on the disk."""
         for lock in self._locks:
             with lock:
                 pass  # a copy that is being kept has its folder afterwards
-        return [DayId(collection, int(it)) for it in self.listed(collection) if it.isdecimal()]
+        return [
+            DayId(collection, int(name)) for name in self.listed(collection) if name.isdecimal()
+        ]
 
     def names(self, day: DayId) -> set[str]:
         """Returns the names of a day's files."""
         with self.locked(day):
-            return {it[:-2] for it in names_in(*self._folders(day)) if it.endswith(("-0", "-1"))}
+            return {
+                name[:-2] for name in names_in(*self._folders(day)) if name.endswith(("-0", "-1"))
+            }
 
     # Notes.
 
@@ -233,7 +239,7 @@ class SegmentStore:
         """Counts a day's copies against the quotas, unless that is done."""
         with self.locked(day):
             if day not in self._counted:
-                labels = [it.label for name in self.names(day) for it in self._keys(day, name)]
+                labels = [copy.label for name in self.names(day) for copy in self._keys(day, name)]
                 self._counted[day] = Counter()
                 for label in labels:
                     self._charge(label, 1)

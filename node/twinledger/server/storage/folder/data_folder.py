@@ -159,8 +159,8 @@ class DataFolder:
             write_durably(path / "folder", encode_folder(record))
             yield
         except BaseException:
-            for each in path.iterdir():
-                (shutil.rmtree if paths.is_dir(each) else os.unlink)(each)
+            for entry in path.iterdir():
+                (shutil.rmtree if paths.is_dir(entry) else os.unlink)(entry)
             if not existed:  # else it is the operator's: perhaps a mount point, or a link
                 path.rmdir()
             raise

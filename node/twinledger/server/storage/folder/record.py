@@ -44,8 +44,9 @@ class FolderRecord:
 
 def encode_folder(record: FolderRecord) -> bytes:
     """Returns the file's content."""
+    suffix = _PROTOCOL_3 if record.has_protocol_3 else ""
     text = (
-        f"{_FIRST_LINE}\nformat {record.version}{_PROTOCOL_3 * record.has_protocol_3}\n"
+        f"{_FIRST_LINE}\nformat {record.version}{suffix}\n"
         f"node {record.node_id}\nchain {record.chain_id.hex()}\n"
     ).encode()
     return text + _last_line(text)
