@@ -37,7 +37,7 @@ def calls() -> str:
     sections |= {name: _client(kind) for name, kind in _PARTS.items()}
     sections["A batcher"] = _client(client.Batcher)
     sections["A node's operator"] = _client(client.OperatedNode)
-    for module in (client.operations, client.proofs):
+    for module in (client.operations, client.proofs, client.offline):
         functions = (name for name in _names(module) if inspect.isfunction(getattr(module, name)))
         sections[module.__name__] = "".join(_entry(module, name) for name in functions)
     sections[client.typed.__name__] = "".join(_entry(client.typed, n) for n in client.typed.__all__)

@@ -63,7 +63,9 @@ def starve(monkeypatch: pytest.MonkeyPatch, liar: Site, starved: list[Site], how
 
 def silence(monkeypatch: pytest.MonkeyPatch, site: Site) -> None:
     batch = Heads._next_batch
-    monkeypatch.setattr(Heads, "_next_batch", lambda it: () if ON.get() is site.machine else batch(it))
+    monkeypatch.setattr(
+        Heads, "_next_batch", lambda it: () if ON.get() is site.machine else batch(it)
+    )
 
 
 def leaders_while_writing(world: SimulatedWorld, site: Site, rounds: int) -> list[Site]:

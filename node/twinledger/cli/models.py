@@ -10,7 +10,7 @@ import click
 
 from twinledger.cli.content.arguments import checked_readers
 from twinledger.cli.shell.answers import Answer
-from twinledger.cli.shell.asking.options import ask, asking_terms, refuse_to_ask
+from twinledger.cli.shell.asking.options import ask, asking_terms
 from twinledger.cli.shell.connection import (
     Connection,
     connection_options,
@@ -130,10 +130,7 @@ def add(paths: tuple[Path, ...], dry_run: bool, connection: Connection) -> Answe
 
     async def work(ledger: Ledger) -> AddedModels:
         if asking_terms():
-            parts = await ledger.models.prepare_addition(*paths)
-            if len(parts) > 1:
-                refuse_to_ask(f"the models need {len(parts)} transactions")
-            await ask(ledger, parts[0] if parts else ())
+            await ask(ledger, await ledger.prepare.add_models(*paths))
         return await ledger.models.add(*paths, dry_run=dry_run)
 
     try:
@@ -375,7 +372,7 @@ def private(
         change = operations.set_private_model(model_id, ())
         note = "Its series that are not private by now take public samples again."
         if not end:
-            change = ledger.models.prepare_private(model_id, readers, keep=keep)
+            (change,) = ledger.prepare.make_private(model_id, readers, keep=keep)
             named = audience(change.set_private_model.readers, change.set_private_model.keep_days)
             note = (
                 f"With its next sample, each series of these twins becomes private for {named}."

@@ -49,6 +49,7 @@ from twinledger.client.migrating import DoesNotFit as DoesNotFit
 from twinledger.client.migrating import Misfit as Misfit
 from twinledger.client.models import AddedModels as AddedModels
 from twinledger.client.models import InvalidDocuments as InvalidDocuments
+from twinledger.client.offline import CheckedModels as CheckedModels
 from twinledger.client.operated_node import Leadership as Leadership
 from twinledger.client.operated_node import OperatedNode as OperatedNode
 from twinledger.client.operated_node import ShutOut as ShutOut

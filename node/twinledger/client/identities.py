@@ -5,7 +5,7 @@ from collections.abc import AsyncGenerator
 
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
-from twinledger.client.operations import Operation, rotate_key
+from twinledger.client.operations import rotate_key
 from twinledger.client.plans.consequences.needed_parties import check_revocation, settled
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.single_node import read_consortium
@@ -14,6 +14,7 @@ from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.core.consortium.identities import IdentityRecord, endorse_admin
 from twinledger.core.ledger import names
+from twinledger.core.ledger.heads.endorsement import KeyEndorsement
 from twinledger.core.ledger.roles import Role
 from twinledger.system.arguments.checking import checked_methods
 from twinledger.system.arguments.forms import Seconds, Time
@@ -47,39 +48,13 @@ class Identities:
         bound, and an admin has no bounds. A new admin is endorsed by this client's identity and
         needs its `Identity.key_proof`.
         """
-        operation = await self.prepare_admission(
-            identity,
-            public_key,
-            role,
-            valid_from=valid_from,
-            valid_until=valid_until,
-            key_proof=key_proof,
-            timeout_seconds=timeout_seconds,
+        endorsement = await endorsement_for(
+            self._writer, identity, public_key, role, timeout_seconds
         )
-        return await self._writer.commit(operation, timeout_seconds)
-
-    async def prepare_admission(
-        self,
-        identity: str,
-        public_key: bytes,
-        role: Role,
-        *,
-        valid_from: Time = 0,
-        valid_until: Time = 0,
-        key_proof: bytes = b"",
-        timeout_seconds: Seconds | None = None,
-    ) -> Operation:
-        """Returns the operation of `admit`, for `Approvals.ask` or a larger transaction."""
-        endorsement = None
-        if role is Role.ADMIN:
-            signer, name = self._writer.sender.signer(), names.identity(identity)
-            state = await self._session.read(read_consortium, timeout_seconds)
-            endorsement = endorse_admin(
-                state.consortium, self._session.chain_id, signer, name, public_key
-            )
-        return operations.admit_identity(
+        operation = operations.admit_identity(
             identity, public_key, role, valid_from, valid_until, endorsement, key_proof
         )
+        return await self._writer.commit(operation, timeout_seconds)
 
     async def revoke(
         self, identity: str, *, force: bool = False, timeout_seconds: Seconds | None = None
@@ -100,15 +75,6 @@ class Identities:
             seconds -= min(time.monotonic() - began_s, seconds / 2)
         with settled([identity]):
             return await self._writer.commit(operation, seconds)
-
-    async def prepare_revocation(
-        self, identity: str, *, force: bool = False, timeout_seconds: Seconds | None = None
-    ) -> Operation:
-        """Returns the operation of `revoke` after the same check, for `Approvals.ask`."""
-        operation = operations.revoke_identity(identity)
-        if not force:
-            await check_revocation(self._session, [identity], timeout_seconds)
-        return operation
 
     async def rotate(
         self,
@@ -145,3 +111,14 @@ class Identities:
             after_identity=after,
         )
         return self._reads.identities(request)
+
+
+async def endorsement_for(
+    writer: Writer, identity: str, public_key: bytes, role: Role, timeout_seconds: float | None
+) -> KeyEndorsement | None:
+    """Returns a client's endorsement of a new identity, if its role needs one."""
+    if role is not Role.ADMIN:
+        return None
+    signer, name = writer.sender.signer(), names.identity(identity)
+    state = await writer.session.read(read_consortium, timeout_seconds)
+    return endorse_admin(state.consortium, writer.session.chain_id, signer, name, public_key)

@@ -69,7 +69,7 @@ class InvalidDocuments(LedgerError):  # noqa: N818 - it is a finding about the d
     """
 
     def __init__(self, problems: "Sequence[dtdl_problems.Problem]") -> None:
-        super().__init__(Code.MODEL_INVALID, _first_of([str(each) for each in problems], " "))
+        super().__init__(Code.MODEL_INVALID, _first_of([str(problem) for problem in problems], " "))
         self.problems: tuple[dtdl_problems.Problem, ...] = tuple(problems)
 
     @property
@@ -120,7 +120,7 @@ class Models:
         if dry_run:
             every = [*chain(*await registrations(self._writer, models, timeout_seconds))]
             warn(await self._writer.planner.consequences(every, timeout_seconds))
-            new = {each.register_model.model.id for each in every}
+            new = {operation.register_model.model.id for operation in every}
             return _added(models, new, [])
         receipts: list[TransactionReceipt] = []
         for repeats_left in reversed(range(len(models) + 1)):
@@ -135,19 +135,8 @@ class Models:
                 # each repeat has at least one model less to register.
                 if rejected.code is not Code.MODEL_EXISTS or not repeats_left:
                     raise
-        added = {event.subject for each in receipts for event in each.events}
+        added = {event.subject for receipt in receipts for event in receipt.events}
         return _added(models, added, receipts)
-
-    async def prepare_addition(
-        self, *documents: Document, timeout_seconds: Seconds | None = None
-    ) -> Sequence[Sequence[Operation]]:
-        """Returns the operations of each transaction that `add` would submit, for `Approvals.ask`.
-
-        Raises:
-            LedgerError: as the checks of `add` do.
-        """
-        models = await read_models(self._reads, documents, timeout_seconds)
-        return await registrations(self._writer, models, timeout_seconds)
 
     async def get(self, model_id: str, *, timeout_seconds: Seconds | None = None) -> ModelRecord:
         """Returns a model without what it inherits, and who registered it.
@@ -185,14 +174,14 @@ class Models:
         Raises:
             LedgerError: as `get` does, also if no id begins with `prefix`.
         """
-        wanted = [await self._id_of(each) for each in model_ids]
+        wanted = [await self._id_of(name) for name in model_ids]
         listed = {}
         if prefix is not None or not wanted:
-            listed = {each.model.id: each async for each in self.list(prefix=prefix or "")}
+            listed = {record.model.id: record async for record in self.list(prefix=prefix or "")}
             if prefix and not listed:
                 raise LedgerError(Code.MODEL_NOT_FOUND, f"no id begins with {prefix}")
         named = await self._reads.models(wanted, timeout_seconds)
-        if absent := [each for each in wanted if each not in named]:
+        if absent := [name for name in wanted if name not in named]:
             raise LedgerError(Code.MODEL_NOT_FOUND, _first_of(absent, ". "))
         records = await completed(self._reads, listed | named, timeout_seconds)
         documents, inexact = await asyncio.to_thread(_documents, records.values())
@@ -220,17 +209,9 @@ class Models:
         Raises:
             LedgerError: RULE_READS_SERIES, unless `ignore_rules`; the errors of `Ledger.submit`.
         """
-        operation = self.prepare_private(model, readers, keep=keep)
+        operation = making_private(self._writer, model, readers, keep)
         with consenting(ignore_rules=ignore_rules):
             return await self._writer.commit(operation, timeout_seconds)
-
-    def prepare_private(
-        self, model: str, readers: Iterable[str] = (), *, keep: str | timedelta | None = None
-    ) -> Operation:
-        """Returns the operation of `make_private`, for `Approvals.ask` or `Ledger.simulate`."""
-        member = names.member_of(self._writer.sender.signer().identity)
-        terms = privacy.Privacy.of(readers, keep)
-        return set_private_model(model, terms.completed(member), keep_days=terms.keep_days or 0)
 
     async def end_private(
         self, model: str, *, timeout_seconds: Seconds | None = None
@@ -269,6 +250,15 @@ class Models:
         return await self._writer.planner.resolver.registered(names.model(name))
 
 
+def making_private(
+    writer: Writer, model: str, readers: Iterable[str], keep: str | timedelta | None
+) -> Operation:
+    """Returns the operation of `Models.make_private`."""
+    member = names.member_of(writer.sender.signer().identity)
+    terms = privacy.Privacy.of(readers, keep)
+    return set_private_model(model, terms.completed(member), keep_days=terms.keep_days or 0)
+
+
 async def registrations(
     writer: Writer, models: Sequence[Model], timeout_seconds: float | None
 ) -> Sequence[Sequence[Operation]]:
@@ -278,7 +268,7 @@ async def registrations(
         return []
     member = names.member_of(writer.sender.signer().identity)
     agreed = (await writer.reads.consortium(timeout_seconds, allow_uncertified=False)).consortium
-    require_namespaces(agreed, member, [each.id for each in new])
+    require_namespaces(agreed, member, [model.id for model in new])
     return packed(new, agreed.limits)
 
 
@@ -305,7 +295,7 @@ async def parse_documents(
     if parsed.missing:
         known = await with_needed(reads, parsed.missing, timeout_seconds)
         parsed = await asyncio.to_thread(
-            parser.parse, texts, [each.model for each in known.values()]
+            parser.parse, texts, [record.model for record in known.values()]
         )
     if parsed.problems:
         raise InvalidDocuments(parsed.problems)
@@ -325,14 +315,14 @@ async def new_models(
     Raises:
         LedgerError: MODEL_EXISTS if an id is registered with other content.
     """
-    registered = await reads.models([each.id for each in models], timeout_seconds)
+    registered = await reads.models([model.id for model in models], timeout_seconds)
     _require_same(models, registered)
-    return [each for each in models if each.id not in registered]
+    return [model for model in models if model.id not in registered]
 
 
 def _documents(records: Iterable[ModelRecord]) -> tuple[list[dict[str, Any]], list[str]]:
     """Returns the DTDL of models, and a warning if some were not made from DTDL and differ."""
-    pairs = [(writing.document_of(each.model), each.model) for each in records]
+    pairs = [(writing.document_of(record.model), record.model) for record in records]
     inexact = [model.id for document, model in pairs if not parser.converts_to(document, model)]
     warning = (
         "These models were not registered from DTDL, and their DTDL is invalid or gives a"
@@ -345,8 +335,8 @@ def _added(
     models: Sequence[Model], added: Container[str], receipts: Sequence[TransactionReceipt]
 ) -> AddedModels:
     return AddedModels(
-        tuple(each.id for each in models if each.id in added),
-        tuple(each.id for each in models if each.id not in added),
+        tuple(model.id for model in models if model.id in added),
+        tuple(model.id for model in models if model.id not in added),
         tuple(receipts),
     )
 
@@ -397,7 +387,8 @@ def read_documents(paths: Sequence[Path]) -> tuple[dict[str, bytes], list[str]]:
         warnings.append(f"Skipped {count} not DTDL: {_first_of([*map(printable, others)], '. ')}.")
     read = set(map(os.path.realpath, texts))
     hidden = {
-        os.path.realpath(it): str(it) for it in hidden_model_files(paths, parser.looks_like_dtdl)
+        os.path.realpath(path): str(path)
+        for path in hidden_model_files(paths, parser.looks_like_dtdl)
     }
     if unread := [printable(name) for key, name in hidden.items() if key not in read]:
         warnings.append(

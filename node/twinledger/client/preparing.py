@@ -7,10 +7,12 @@ read first, and this module does that reading for a caller who asks for approval
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import timedelta
 from functools import cached_property
+from pathlib import Path
 from typing import TYPE_CHECKING
 
-from twinledger.client import operations
+from twinledger.client import models, operations
 from twinledger.client.content.opening import Opener
+from twinledger.client.models import Document
 from twinledger.client.operations import Change, Operation
 from twinledger.client.plans.writer import Writer
 from twinledger.client.records.content import PreparedChange
@@ -18,6 +20,7 @@ from twinledger.client.samples import Samples
 from twinledger.client.wire import Value
 from twinledger.core.ledger.deferred import deferred
 from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.roles import Role
 from twinledger.core.twins.operations.share_exposure import needs_share_check
 from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.system.arguments.checking import checked_methods
@@ -25,13 +28,18 @@ from twinledger.system.arguments.forms import Count, Seconds, Time
 from twinledger.system.arguments.names import PathName, TwinName
 
 if TYPE_CHECKING:
-    from twinledger.client import access, alarms, custody, migrating
+    from twinledger.client import access, alarms, custody, identities, migrating
+    from twinledger.client import rules as rules_module
     from twinledger.client.content import contents
     from twinledger.client.correcting import corrector, periods
+    from twinledger.client.plans.consequences import needed_parties
 else:
     access = deferred("twinledger.client.access")
     alarms = deferred("twinledger.client.alarms")
     custody = deferred("twinledger.client.custody")
+    identities = deferred("twinledger.client.identities")
+    rules_module = deferred("twinledger.client.rules")
+    needed_parties = deferred("twinledger.client.plans.consequences.needed_parties")
     migrating = deferred("twinledger.client.migrating")
     contents = deferred("twinledger.client.content.contents")
     corrector = deferred("twinledger.client.correcting.corrector")
@@ -218,6 +226,69 @@ class Preparations:
         return PreparedChange(
             selection.erasing(), erased_contents=selection.contents, erased_series=series_readers
         )
+
+    async def admit(
+        self,
+        identity: str,
+        public_key: bytes,
+        role: Role,
+        *,
+        valid_from: Time = 0,
+        valid_until: Time = 0,
+        key_proof: bytes = b"",
+        timeout_seconds: Seconds | None = None,
+    ) -> list[Operation]:
+        """Prepares `Identities.admit`, with the endorsement that a new admin needs."""
+        endorsement = await identities.endorsement_for(
+            self._writer, identity, public_key, role, timeout_seconds
+        )
+        admission = operations.admit_identity(
+            identity, public_key, role, valid_from, valid_until, endorsement, key_proof
+        )
+        return [admission]
+
+    async def revoke(
+        self, identity: str, *, force: bool = False, timeout_seconds: Seconds | None = None
+    ) -> list[Operation]:
+        """Prepares `Identities.revoke`."""
+        revocation = operations.revoke_identity(identity)
+        if not force:
+            await needed_parties.check_revocation(self._writer.session, [identity], timeout_seconds)
+        return [revocation]
+
+    async def add_rule(
+        self,
+        rule: str | Path,
+        *,
+        offer_to: Sequence[str] = (),
+        accept: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> list[Operation]:
+        """Prepares `RuleRegistry.add`. There are no operations if it would change nothing."""
+        return await rules_module.rule_addition(
+            self._writer, rule, offer_to, timeout_seconds, accept=accept
+        )
+
+    async def add_models(
+        self, *documents: Document, timeout_seconds: Seconds | None = None
+    ) -> list[Operation]:
+        """Prepares `Models.add`. There are no operations if it would change nothing.
+
+        Raises:
+            LedgerError: NOT_APPROVABLE if the models need several transactions.
+        """
+        parsed = await models.read_models(self._writer.reads, documents, timeout_seconds)
+        transactions = await models.registrations(self._writer, parsed, timeout_seconds)
+        if len(transactions) > 1:
+            detail = f"the models need {len(transactions)} transactions. Nothing was sent"
+            raise LedgerError(Code.NOT_APPROVABLE, detail)
+        return [*transactions[0]] if transactions else []
+
+    def make_private(
+        self, model: str, readers: Iterable[str] = (), *, keep: str | timedelta | None = None
+    ) -> list[Operation]:
+        """Prepares `Models.make_private`."""
+        return [models.making_private(self._writer, model, readers, keep)]
 
     @cached_property
     def _contents(self) -> "contents.Contents":

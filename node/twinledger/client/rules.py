@@ -146,22 +146,6 @@ class RuleRegistry:
                 return replace(added, receipt=receipt)
         return added
 
-    async def prepare_addition(
-        self,
-        rule: RuleSource,
-        *,
-        offer_to: Sequence[str] = (),
-        accept: bool = False,
-        timeout_seconds: Seconds | None = None,
-    ) -> Sequence[Operation]:
-        """Returns the operations that `add` would submit, for `Approvals.ask`.
-
-        Raises:
-            LedgerError: as `check` does.
-        """
-        _, changes = await self._addition(rule, offer_to, accept, timeout_seconds)
-        return changes
-
     async def _addition(
         self, rule: RuleSource, offer_to: Sequence[str], accept: bool, timeout_seconds: float | None
     ) -> tuple[AddedRule, Sequence[Operation]]:
@@ -332,7 +316,11 @@ class RuleRegistry:
                 rule = await read()
                 if rule.progress and progress:
                     progress(rule.progress)
-                parts = sum(bool(it.related_id) for each in receipts[-1:] for it in each.firings)
+                parts = sum(
+                    bool(firing.related_id)
+                    for receipt in receipts[-1:]
+                    for firing in receipt.firings
+                )
                 untried = untried - parts if parts and rule.progress else 0
                 is_over = rule.progress in (None, earlier) or (
                     rule.progress and rule.progress.finished
@@ -340,7 +328,10 @@ class RuleRegistry:
                 if is_over and untried <= 0:
                     return TriggeredRule(rule.id, tuple(receipts), rule.progress)
         finally:
-            warn(failures(it for each in receipts for it in each.firings), may_raise=False)
+            warn(
+                failures(firing for receipt in receipts for firing in receipt.firings),
+                may_raise=False,
+            )
 
     async def _binding(self, name: str, twin_id: str, timeout_seconds: float | None) -> TwinRule:
         for rule in await twin_rules.reported(self._session, twin_id, timeout_seconds):
@@ -383,8 +374,8 @@ class RuleRegistry:
         request = ListRulesRequest(name=name and self.full_name(name))
         while True:
             versions, request.after_name = await self._reads.rule_page(request, None)
-            for each in versions:
-                yield each
+            for version in versions:
+                yield version
             if not request.after_name:
                 return
 
@@ -399,7 +390,7 @@ class RuleRegistry:
         name, now_us = version_name(*self._split(version)), self._session.time.now_us
         policy_of = partial(visible_policy, self._reads, timeout_seconds=timeout_seconds)
         missing = await missing_rights(twins, name, definition, policy_of, now_us)
-        return RuleRights(tuple(each.id for each in twins), tuple(missing))
+        return RuleRights(tuple(twin.id for twin in twins), tuple(missing))
 
     async def pitfalls(self, name: str) -> Sequence[Finding]:
         """Returns the warnings that `accept` gives for a version, also if it is accepted already.
@@ -440,7 +431,7 @@ class RuleRegistry:
                     and read_definition(first.definition).to_message() == standing
                 ):
                     return first if first.names_edition else replace(first, notes=(_STAYS_FIRST,))
-        members = [each.name for each in state.consortium.members]
+        members = [member.name for member in state.consortium.members]
         checked = await check(
             members=members, default_edition=newest_edition(state.protocol_in_force)
         )
@@ -464,7 +455,7 @@ class RuleRegistry:
         """Returns a version of a rule, or its newest for 0; None if there is none."""
         request = ListRulesRequest(name=name, version=version)
         page = await self._reads.rule_page(request, timeout_seconds)
-        return next((each for each in page.versions if version in (0, each.version)), None)
+        return next((record for record in page.versions if version in (0, record.version)), None)
 
 
 def acceptance(rules: RuleRegistry, version: str, *, grant_writes: bool = False) -> Operation:
@@ -473,6 +464,20 @@ def acceptance(rules: RuleRegistry, version: str, *, grant_writes: bool = False)
     if not number:
         raise LedgerError(Code.BAD_REQUEST, f"name the version to accept, as in {name}@1")
     return operations.accept_rule(name, number, grant_writes=grant_writes)
+
+
+async def rule_addition(
+    writer: Writer,
+    rule: RuleSource,
+    offer_to: Sequence[str],
+    seconds: float | None,
+    *,
+    accept: bool,
+) -> list[Operation]:
+    """Returns the operations that `RuleRegistry.add` would submit."""
+    rules = RuleRegistry(writer.session, writer, writer.reads)
+    _, changes = await rules._addition(rule, offer_to, accept, seconds)  # noqa: SLF001 - own module
+    return [*changes]
 
 
 async def _text_of(rule: RuleSource) -> str:

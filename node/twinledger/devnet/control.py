@@ -177,7 +177,7 @@ class Devnet:
         Raises:
             LedgerError: NO_SUCH_NODE when there is none, or it is down; NO_LEADER.
         """
-        retired = [each for each in self.layout.retired if each.name == name]
+        retired = [node for node in self.layout.retired if node.name == name]
         node = retired[0] if self._running(retired) else await self.resolve(name)
         self.process(node).kill()
         return node
@@ -316,7 +316,7 @@ def take_down(folder: Path) -> DownReport:
 
 def running_devnets() -> list[Path]:
     """Returns the folders of the devnets whose nodes run on this machine."""
-    folders = {each.folder.parent for each in running_nodes()}
+    folders = {node.folder.parent for node in running_nodes()}
     return sorted(folder.parent for folder in folders if (folder.parent / FILE_NAME).exists())
 
 
@@ -332,9 +332,9 @@ def _inside(folder: Path, *, deleted: bool = False) -> dict[Process, str]:
 
     With `deleted`, it returns only those whose data was deleted.
     """
-    runs = (each for each in running_nodes() if each.folder.parent == folder / "nodes")
-    running = {each.process: each.folder.name for each in runs if each.deleted or not deleted}
-    for member in ("", *(each.name.partition("-")[2] for each in folder.glob(f"{MIRROR}-*/"))):
+    runs = (node for node in running_nodes() if node.folder.parent == folder / "nodes")
+    running = {node.process: node.folder.name for node in runs if node.deleted or not deleted}
+    for member in ("", *(path.name.partition("-")[2] for path in folder.glob(f"{MIRROR}-*/"))):
         mirror = MirrorProcess(folder, member)  # it makes its deleted folder again, but not its log
         if (process := mirror.find()) and not (deleted and mirror.log.exists()):
             running[process] = mirror.folder.name

@@ -18,7 +18,7 @@ from twinledger.bulk.tables.mapping import (
 from twinledger.bulk.temporary import deleted_on_termination
 from twinledger.cli.content.arguments import checked_readers, private_series_options
 from twinledger.cli.shell.advice import completed
-from twinledger.cli.shell.answers import Answer, can_prompt, narrate, show, warn_programs
+from twinledger.cli.shell.answers import Answer, is_for_people, narrate, show, warn_programs
 from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.consent import allow_commands_option, ignore_rules_option, public_option
@@ -160,7 +160,7 @@ def import_files(
     the same command completes an import that was interrupted.
     """
     refuse_to_ask("an import is many transactions")
-    if not (yes or dry_run) and (not can_prompt() or "-" in files):
+    if not (yes or dry_run) and (not is_for_people() or "-" in files):
         raise click.UsageError("it cannot ask with --json or with -; add --yes or --dry-run")
     if choices["correct"] != bool(choices["reason"]):
         raise click.UsageError("--correct and --reason TEXT need each other")
@@ -196,7 +196,7 @@ def _plan(
     try:
         plan = plan_of([sys.stdin.buffer if each == "-" else each for each in files], options)
     except FileAmbiguous as error:
-        is_attended = sys.stdin.isatty() and sys.stdout.isatty() and not yes and can_prompt()
+        is_attended = sys.stdin.isatty() and sys.stdout.isatty() and not yes and is_for_people()
         if not (is_attended and stops.can_read_again(files) and interview.can_ask(error)):
             stops.stop_at_questions(error, files, options)
         inquiries = error.inquiries
@@ -225,7 +225,7 @@ def _show(plan: ImportPlan, refused: Path | None) -> None:
             _list_rows(plan, refused)
         elif plan.has_personal_files:
             text = "--refused FILE lists all that is left out, with the names of your files."
-            click.echo(text, err=not can_prompt())
+            click.echo(text, err=not is_for_people())
 
 
 def _list_rows(plan: ImportPlan, refused: Path) -> None:
@@ -237,7 +237,7 @@ def _list_rows(plan: ImportPlan, refused: Path) -> None:
         text = f"The rows that are left out are listed in {refused}."
     except LedgerError as error:  # such as in a read-only folder
         text = f"Warning: the rows could not be listed: {error.detail}."
-    click.echo(printable(text), err=not can_prompt())
+    click.echo(printable(text), err=not is_for_people())
 
 
 def _run(plan: ImportPlan, connection: Connection, *, yes: bool) -> ImportResult:

@@ -9,7 +9,7 @@ import click
 
 from twinledger.cli.consortium.key_sources import KeySource, key_source_options
 from twinledger.cli.shell.advice import next_command
-from twinledger.cli.shell.answers import Answer, can_prompt
+from twinledger.cli.shell.answers import Answer, is_for_people
 from twinledger.cli.shell.arguments import hex_bytes, time_of
 from twinledger.cli.shell.asking.options import ask, asking_terms, submit
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
@@ -126,7 +126,7 @@ def add(
         key, proof = created.public_key, created.key_proof
 
     async def work(ledger: Ledger) -> TransactionReceipt:
-        operation = await ledger.identities.prepare_admission(
+        admission = await ledger.prepare.admit(
             name,
             key or b"",
             Role[role.upper()],
@@ -134,7 +134,7 @@ def add(
             valid_until=valid_until,
             key_proof=proof,
         )
-        return await submit(ledger, operation)
+        return await submit(ledger, *admission)
 
     if public_key is None and out is not None:
         advice = (
@@ -212,7 +212,7 @@ def revoke(name: str, force: bool, connection: Connection) -> Answer:
 
     async def work(ledger: Ledger) -> TransactionReceipt:
         if asking_terms():
-            await ask(ledger, [await ledger.identities.prepare_revocation(name, force=force)])
+            await ask(ledger, await ledger.prepare.revoke(name, force=force))
         return await ledger.identities.revoke(name, force=force)
 
     receipt = signing.run(work) if force else signing.run_up_to_date(work)
@@ -232,7 +232,7 @@ def _check_others_remain(name: str, connection: Connection) -> None:
             " member is locked out for ever. To be sure, let that admin sign this."
         )
         warn([Finding("ADMIN_LEAVES", text, identity=name)])
-        if sys.stdin.isatty() and can_prompt():
+        if sys.stdin.isatty() and is_for_people():
             confirm(f"Revoke {name}?", "revoked")
 
 

@@ -14,7 +14,7 @@ from pathlib import Path
 import click
 
 from twinledger.cli.shell.advice import next_command
-from twinledger.cli.shell.answers import Answer, can_prompt, show
+from twinledger.cli.shell.answers import Answer, is_for_people, show
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import DIRECTORY
 from twinledger.cli.shell.output import (
@@ -57,7 +57,7 @@ def demo(
         stories = [{"name": name, "summary": line} for name, line in STORIES.items()]
         return Answer(stories, table_text(["story", "what happens"], STORIES.items()))
     if explore is None:
-        explore = sys.stdin.isatty() and sys.stdout.isatty() and can_prompt()
+        explore = sys.stdin.isatty() and sys.stdout.isatty() and is_for_people()
     with _interrupted_when_told_to_end():
         failures = _play(story, folder, short=short, explore=explore)
     for failure in failures:
@@ -97,7 +97,7 @@ def _play(name: str, kept: Path | None, *, short: bool, explore: bool) -> list[s
     folder = kept or Path(tempfile.mkdtemp(prefix=f"twinledger-{name}-"))
     keep = True
     try:
-        playing = played(story, folder, short=short, quiet=not can_prompt(), explore=explore)
+        playing = played(story, folder, short=short, quiet=not is_for_people(), explore=explore)
         with playing as (devnet, ending):
             show(Answer(ending_json(ending), ending_text(ending), is_bare=True), one_line=True)
             if explore and not ending.failures:

@@ -12,7 +12,7 @@ from rich.live import Live
 from rich.text import Text
 
 from twinledger.cli.shell.advice import next_command
-from twinledger.cli.shell.answers import Answer, can_prompt, narrate, show
+from twinledger.cli.shell.answers import Answer, is_for_people, narrate, show
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import DIRECTORY, rare_option
 from twinledger.cli.shell.output import (
@@ -169,7 +169,7 @@ def up(
             take_down(folder)
         raise
     # Print the table once to a pipe or file, where a live table would write control characters.
-    live = not detach and can_prompt() and sys.stdout.isatty()
+    live = not detach and is_for_people() and sys.stdout.isatty()
     if live:  # the link stands above the live table, which would cut a long line off
         show(Answer(None, _explorer_lines(net), warnings))
     else:

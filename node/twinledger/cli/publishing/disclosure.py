@@ -37,16 +37,23 @@ def announcement(reach: Reach, old: PublicSettings, new: PublicSettings) -> list
     """Returns the lines that say what becomes public, and what no longer is."""
     model, previous = reach.model, old.publication(reach.model)
     publication = new.publication(model) or Publication(model=model)
-    values = [f"  {_value_text(it)} (now on {plural(it.twins, 'twin')})" for it in reach.values]
+    values = [
+        f"  {_value_text(value)} (now on {plural(value.twins, 'twin')})" for value in reach.values
+    ]
     twins = f"{plural(reach.twins, 'twin')} of {model} that {new.company} owns"
     lines = [
         f"This publishes {twins}, and every one that it creates or gets later.",
         "Anybody with a twin's address sees, without a login and always up to date:",
         *(values or ["  no value"]),
-        *(f"  parts under {parts_text(each)}, linked to their pages" for each in publication.parts),
+        *(
+            f"  parts under {parts_text(parts)}, linked to their pages"
+            for parts in publication.parts
+        ),
     ]
     lines += _order_notes(publication, reach.set_with_alarms)
-    if wholes := [each.model for each in new.publications if each.parts and each.model != model]:
+    if wholes := [
+        other.model for other in new.publications if other.parts and other.model != model
+    ]:
         lines.append(f"Pages of {', '.join(wholes)} link to those that are their parts.")
     lines += _ended(previous, publication)
     more = [_OF_SERIES] * _has_series(publication) + [_OF_PARTS] * bool(publication.parts or wholes)
@@ -65,7 +72,7 @@ def labels_announcement(company: str, new: Publication, previous: Publication | 
         "Anybody with its label or address sees on the site of that former owner, without a login:",
         f"  that {company} owns it",
         *values,
-        *(f"  parts under {parts_text(each)}, linked to their pages" for each in new.parts),
+        *(f"  parts under {parts_text(parts)}, linked to their pages" for parts in new.parts),
         *_order_notes(new),
         *_ended(previous, new),
     ]
@@ -76,16 +83,18 @@ def labels_announcement(company: str, new: Publication, previous: Publication | 
 def _ended(previous: Publication | None, new: Publication) -> list[str]:
     if previous is None:
         return []
-    ended = [each for each in previous.values if each not in new.values]
-    ended += [parts_text(each) for each in previous.parts if each not in new.parts]
+    ended = [key for key in previous.values if key not in new.values]
+    ended += [parts_text(parts) for parts in previous.parts if parts not in new.parts]
     lines = [f"No longer public: {', '.join(ended)}."] if ended else []
-    if unmarked := sorted({it.key for it in previous.conditions if not new.normal_values(it.key)}):
+    if unmarked := sorted(
+        {old.key for old in previous.conditions if not new.normal_values(old.key)}
+    ):
         lines.append(f"No longer marked as the condition: {', '.join(unmarked)}.")
     return lines
 
 
 def _has_series(publication: Publication) -> bool:
-    return any(each.startswith("telemetry/") for each in publication.values)
+    return any(key.startswith("telemetry/") for key in publication.values)
 
 
 def _order_notes(publication: Publication, set_with_alarms: Sequence[str] = ()) -> list[str]:
@@ -116,10 +125,10 @@ def gap_warnings(site: Site, reach: Reach) -> list[str]:
             f" of one that was migrated there shows no values. Publish each model itself: {step}"
         )
     warnings += _label_warnings(reach)
-    for each in reach.values:
-        causes = {"probably too large": each.too_large, "stored in another form": each.other_form}
+    for value in reach.values:
+        causes = {"probably too large": value.too_large, "stored in another form": value.other_form}
         warnings += [
-            f"On {plural(count, 'twin')} of {reach.model}, {each.key} is {cause},"
+            f"On {plural(count, 'twin')} of {reach.model}, {value.key} is {cause},"
             " so no page shows it."
             for cause, count in causes.items()
             if count
@@ -129,10 +138,10 @@ def gap_warnings(site: Site, reach: Reach) -> list[str]:
 
 def _label_warnings(reach: Reach) -> list[str]:
     """Returns a warning if the labels of former owners differ from the company's own pages."""
-    keys = [each.key for each in reach.values]
+    keys = [value.key for value in reach.values]
     typed = {"values": ",".join(keys)} if keys else {}
     step = f"`{next_command(Step.PUBLISH_LABELS, model=reach.model, **typed)}`"
-    if more := [each for each in reach.label_values or () if each not in keys]:
+    if more := [key for key in reach.label_values or () if key not in keys]:
         text = f"Labels that former owners printed for {reach.model} also show {', '.join(more)}."
         return [f"{text} To end that: {step}"]
     if reach.bought and reach.label_values is None:

@@ -102,7 +102,9 @@ def _drawing(label: Label) -> str:
 
 def _columns(*lines: str) -> int:
     """Returns the width of the widest line, in which a Chinese character counts twice."""
-    return max(sum(1 + (unicodedata.east_asian_width(it) in "WF") for it in line) for line in lines)
+    return max(
+        sum(1 + (unicodedata.east_asian_width(letter) in "WF") for letter in line) for line in lines
+    )
 
 
 def _svg(labels: Sequence[Label]) -> bytes:
@@ -123,10 +125,10 @@ def _table(labels: Sequence[Label]) -> bytes:
     text = io.StringIO()
     writer = csv.writer(text)
     writer.writerow(["twin", "name", "model_name", "address", "chain_id"])
-    for each in labels:
-        name = each.twin if may_be_formula(each.name) else each.name
-        model_name = "" if may_be_formula(each.model_name) else each.model_name
-        writer.writerow([each.twin, name, model_name, each.address, each.chain_id])
+    for label in labels:
+        name = label.twin if may_be_formula(label.name) else label.name
+        model_name = "" if may_be_formula(label.model_name) else label.model_name
+        writer.writerow([label.twin, name, model_name, label.address, label.chain_id])
     content = text.getvalue()
     return content.encode("ascii" if content.isascii() else "utf-8-sig")  # Excel needs the mark
 

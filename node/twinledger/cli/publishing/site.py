@@ -62,7 +62,7 @@ class Site:
         owners = [running and running.member, site.stored and site.stored.company]
         if devnet and site._is_of_devnet and not any(owners):
             owners = [devnet.default_member]
-        if other := next((each for each in owners if each and each != company), None):
+        if other := next((owner for owner in owners if owner and owner != company), None):
             detail = f"the mirror in {files.folder} publishes only for {other}, not for {company}"
             raise LedgerError(Code.CONFIG_INVALID, f"{detail}; name your own with --dir")
         return site

@@ -76,8 +76,7 @@ def add(
 
     async def work(ledger: Ledger) -> tuple[AddedRule, str, list[Finding]]:
         if asking_terms():
-            changes = await ledger.rules.prepare_addition(file, offer_to=offer_to, accept=accept)
-            await ask(ledger, changes)
+            await ask(ledger, await ledger.prepare.add_rule(file, offer_to=offer_to, accept=accept))
         outcome = await ledger.rules.add(file, offer_to=offer_to, accept=accept, dry_run=dry_run)
         if outcome.accepted:
             return outcome, "", await _idle_warnings(ledger, outcome)

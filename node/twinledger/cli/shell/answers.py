@@ -101,8 +101,3 @@ def for_programs[Result](compute: Callable[[], Result]) -> Result | None:
 def is_for_people() -> bool:
     """Returns whether a command may ask questions and display progress; not with `--json`."""
     return not wants_json()
-
-
-def can_prompt() -> bool:
-    """Returns whether a command may ask a question: a program that reads JSON cannot answer."""
-    return not wants_json()

@@ -1309,17 +1309,6 @@ class SyncModels:
             self._async.add(*documents, dry_run=dry_run, timeout_seconds=timeout_seconds)
         )
 
-    def prepare_addition(
-        self, *documents: Document, timeout_seconds: Seconds | None = None
-    ) -> Sequence[Sequence[Operation]]:
-        """Returns the operations of each transaction that `add` would submit, for `Approvals.ask`.
-
-        See `Models.prepare_addition`.
-        """
-        return self._thread.run(
-            self._async.prepare_addition(*documents, timeout_seconds=timeout_seconds)
-        )
-
     def get(self, model_id: str, *, timeout_seconds: Seconds | None = None) -> ModelRecord:
         """Returns a model without what it inherits, and who registered it.
 
@@ -1369,15 +1358,6 @@ class SyncModels:
                 timeout_seconds=timeout_seconds,
             )
         )
-
-    def prepare_private(
-        self, model: str, readers: Iterable[str] = (), *, keep: str | timedelta | None = None
-    ) -> Operation:
-        """Returns the operation of `make_private`, for `Approvals.ask` or `Ledger.simulate`.
-
-        See `Models.prepare_private`.
-        """
-        return self._async.prepare_private(model, readers, keep=keep)
 
     def end_private(
         self, model: str, *, timeout_seconds: Seconds | None = None
@@ -1648,24 +1628,6 @@ class SyncRuleRegistry:
             )
         )
 
-    def prepare_addition(
-        self,
-        rule: RuleSource,
-        *,
-        offer_to: Sequence[str] = (),
-        accept: bool = False,
-        timeout_seconds: Seconds | None = None,
-    ) -> Sequence[Operation]:
-        """Returns the operations that `add` would submit, for `Approvals.ask`.
-
-        See `RuleRegistry.prepare_addition`.
-        """
-        return self._thread.run(
-            self._async.prepare_addition(
-                rule, offer_to=offer_to, accept=accept, timeout_seconds=timeout_seconds
-            )
-        )
-
     def accept(
         self,
         version: str,
@@ -1916,33 +1878,6 @@ class SyncIdentities:
             )
         )
 
-    def prepare_admission(
-        self,
-        identity: str,
-        public_key: bytes,
-        role: Role,
-        *,
-        valid_from: Time = 0,
-        valid_until: Time = 0,
-        key_proof: bytes = b"",
-        timeout_seconds: Seconds | None = None,
-    ) -> Operation:
-        """Returns the operation of `admit`, for `Approvals.ask` or a larger transaction.
-
-        See `Identities.prepare_admission`.
-        """
-        return self._thread.run(
-            self._async.prepare_admission(
-                identity,
-                public_key,
-                role,
-                valid_from=valid_from,
-                valid_until=valid_until,
-                key_proof=key_proof,
-                timeout_seconds=timeout_seconds,
-            )
-        )
-
     def revoke(
         self, identity: str, *, force: bool = False, timeout_seconds: Seconds | None = None
     ) -> TransactionReceipt:
@@ -1952,17 +1887,6 @@ class SyncIdentities:
         """
         return self._thread.run(
             self._async.revoke(identity, force=force, timeout_seconds=timeout_seconds)
-        )
-
-    def prepare_revocation(
-        self, identity: str, *, force: bool = False, timeout_seconds: Seconds | None = None
-    ) -> Operation:
-        """Returns the operation of `revoke` after the same check, for `Approvals.ask`.
-
-        See `Identities.prepare_revocation`.
-        """
-        return self._thread.run(
-            self._async.prepare_revocation(identity, force=force, timeout_seconds=timeout_seconds)
         )
 
     def rotate(
@@ -2798,6 +2722,80 @@ class SyncPreparations:
         return self._thread.run(
             self._async.erase(twin_id, name, everything=everything, timeout_seconds=timeout_seconds)
         )
+
+    def admit(
+        self,
+        identity: str,
+        public_key: bytes,
+        role: Role,
+        *,
+        valid_from: Time = 0,
+        valid_until: Time = 0,
+        key_proof: bytes = b"",
+        timeout_seconds: Seconds | None = None,
+    ) -> list[Operation]:
+        """Prepares `Identities.admit`, with the endorsement that a new admin needs.
+
+        See `Preparations.admit`.
+        """
+        return self._thread.run(
+            self._async.admit(
+                identity,
+                public_key,
+                role,
+                valid_from=valid_from,
+                valid_until=valid_until,
+                key_proof=key_proof,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def revoke(
+        self, identity: str, *, force: bool = False, timeout_seconds: Seconds | None = None
+    ) -> list[Operation]:
+        """Prepares `Identities.revoke`.
+
+        See `Preparations.revoke`.
+        """
+        return self._thread.run(
+            self._async.revoke(identity, force=force, timeout_seconds=timeout_seconds)
+        )
+
+    def add_rule(
+        self,
+        rule: str | Path,
+        *,
+        offer_to: Sequence[str] = (),
+        accept: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> list[Operation]:
+        """Prepares `RuleRegistry.add`. There are no operations if it would change nothing.
+
+        See `Preparations.add_rule`.
+        """
+        return self._thread.run(
+            self._async.add_rule(
+                rule, offer_to=offer_to, accept=accept, timeout_seconds=timeout_seconds
+            )
+        )
+
+    def add_models(
+        self, *documents: Document, timeout_seconds: Seconds | None = None
+    ) -> list[Operation]:
+        """Prepares `Models.add`. There are no operations if it would change nothing.
+
+        See `Preparations.add_models`.
+        """
+        return self._thread.run(self._async.add_models(*documents, timeout_seconds=timeout_seconds))
+
+    def make_private(
+        self, model: str, readers: Iterable[str] = (), *, keep: str | timedelta | None = None
+    ) -> list[Operation]:
+        """Prepares `Models.make_private`.
+
+        See `Preparations.make_private`.
+        """
+        return self._async.make_private(model, readers, keep=keep)
 
 
 class SyncCustodyChanges:

@@ -49,6 +49,9 @@ from twinledger.client.ledger import sender_of as sender_of
 from twinledger.client.ledger import with_sender as with_sender
 from twinledger.client.ledger import writer_of as writer_of
 from twinledger.client.migrating import Migration as Migration
+from twinledger.client.plans.consequences.comparison import ended_and_started as ended_and_started
+from twinledger.client.plans.consequences.rule_rights import SAMPLED_TWINS as SAMPLED_TWINS
+from twinledger.client.plans.consequences.rulebook import Standing as Standing
 from twinledger.client.plans.doubts import doubts as doubts
 from twinledger.client.plans.forms import FORESEEN as FORESEEN
 from twinledger.client.plans.model_names import labels_of as labels_of
@@ -67,6 +70,7 @@ from twinledger.client.private_series.privacy import AS_BOUND as AS_BOUND
 from twinledger.client.private_series.privacy import Keep as Keep
 from twinledger.client.private_series.privacy import Privacy as Privacy
 from twinledger.client.records.approvals import RECOUNT_NEEDED as RECOUNT_NEEDED
+from twinledger.client.rules import acceptance as acceptance
 from twinledger.client.samples import Pairs as Pairs
 from twinledger.client.samples import check_not_ahead as check_not_ahead
 from twinledger.client.samples import checked_samples as checked_samples

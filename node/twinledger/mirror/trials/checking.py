@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from sqlalchemy import Select, select
 
-from twinledger.client.internal.governing import SAMPLED_TWINS
+from twinledger.client.internal.writing import SAMPLED_TWINS
 from twinledger.client.rule_text import (
     Checked,
     InvalidRule,

@@ -11,9 +11,10 @@ from itertools import islice
 from typing import Final
 
 from twinledger.client import Operation
-from twinledger.client.internal.governing import Standing, ended_and_started
 from twinledger.client.internal.writing import (
     SERIES,
+    Standing,
+    ended_and_started,
     replaced_times,
     stated_times,
     time_warning,

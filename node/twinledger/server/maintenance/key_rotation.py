@@ -110,7 +110,7 @@ def rotate(
     folder, node_id = settings.keys.folder, settings.node.id
     passphrase = _current_passphrase(folder, ask)
     record = _record_of(connection, node_id)
-    previous = [each.der for each in record.certificates]
+    previous = [recorded.der for recorded in record.certificates]
     if not drop_old:
         _check_not_in_use(settings, record)
     held = public_transports(folder)
@@ -137,12 +137,12 @@ def rotate(
 
 def _check_not_in_use(settings: Configuration, record: Node) -> None:
     """Refuses to drop the certificate of a node that has not got the key of the last rotation."""
-    known = [each.der for each in record.certificates]
+    known = [recorded.der for recorded in record.certificates]
     if settings.transport.insecure or not known[:-1]:
         return
     # The node may run on another machine, with a copy of its keys.
     shown = (probe(at, None, None).certificate for at in _addresses(settings, record))
-    if next((each for each in shown if each in known), None) in known[:-1]:
+    if next((der for der in shown if der in known), None) in known[:-1]:
         detail = (
             f"{settings.node.id} still shows its older certificate, so another rotation would cut"
             f" it off. First give it the newest key in {settings.keys.folder}. If a key has leaked,"
@@ -157,7 +157,7 @@ def _addresses(settings: Configuration, record: Node) -> list[str]:
 
 def _check_dropped(record: Node, certificate: bytes) -> None:
     """Checks the record itself: the receipt came from one node, which may hold the leaked key."""
-    if [each.der for each in record.certificates] != [certificate]:
+    if [recorded.der for recorded in record.certificates] != [certificate]:
         detail = (
             f"an old certificate of {record.node_id} still counts, in spite of the receipt; "
             "run this again with --node and a node of another member"
@@ -221,7 +221,7 @@ def _changes(
         add_certificate=(certificate, until_us),
         remove_certificate=removed[0] if removed else None,
     )
-    return [first, *(update_node(node_id, remove_certificate=each) for each in removed[1:])]
+    return [first, *(update_node(node_id, remove_certificate=der) for der in removed[1:])]
 
 
 def _kept(folder: Path) -> str:
@@ -241,7 +241,7 @@ def _await_presented(settings: Configuration, record: Node, certificate: bytes) 
     """Waits only for a node on this machine: one elsewhere has still to get the key."""
     if settings.transport.insecure:
         return None
-    known = [certificate, *(each.der for each in record.certificates)]
+    known = [certificate, *(recorded.der for recorded in record.certificates)]
     deadline = time.monotonic() + _PRESENTED_SECONDS
     while True:
         handshake = probe(settings.listen.client, [certificate], None)

@@ -52,7 +52,7 @@ def check_node(
     DataFolder.require_data(data)
     check_library()
     with held(data), ExitStack() as stack:
-        yield from (Finding("environment", Verdict.WARNING, it) for it in variable_warnings())
+        yield from (Finding("environment", Verdict.WARNING, text) for text in variable_warnings())
         yield from _folders(configuration)
         yield _open_files(configuration)
         copy = stack.enter_context(work_folder(data, scratch or _scratch(data))) / "data"
@@ -75,7 +75,7 @@ def _scratch(data: Path) -> Path:
     if is_writable(data.parent):
         return data.parent
     temporary = Path(tempfile.gettempdir())
-    if 2 * sum(each.stat().st_size for each in data.rglob("*")) > free_bytes(temporary):
+    if 2 * sum(path.stat().st_size for path in data.rglob("*")) > free_bytes(temporary):
         detail = f"a copy of {data} would take too much of {temporary}; name a folder by --scratch"
         raise LedgerError(Code.CONFIG_INVALID, detail)
     return temporary

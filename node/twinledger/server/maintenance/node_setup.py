@@ -161,7 +161,7 @@ def _admin_key(folder: Path, member: Member, key: Path | None) -> Path | None:
         read_file(key, Code.CONFIG_INVALID)
         return key.resolve()
     own = (folder / f"{member.name}.{admin.name}.key" for admin in member.admins)
-    return next((each.resolve() for each in own if paths.exists(each)), None)
+    return next((path.resolve() for path in own if paths.exists(path)), None)
 
 
 def _require_first_setup(folder: Path) -> None:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn
 import click
 
 from twinledger.cli.shell.advice import next_command
-from twinledger.cli.shell.answers import Answer, show
+from twinledger.cli.shell.answers import Answer, finish, show
 from twinledger.cli.shell.arguments import seconds_of
 from twinledger.cli.shell.examples import SharedOption
 from twinledger.cli.shell.options import asking_option
@@ -105,7 +105,8 @@ def ask_options[Command: Callable[..., Any]](command: Command) -> Callable[..., 
         if ctx.params.get("also"):
             raise click.UsageError("with --ask the others sign later, so leave out --also-sign")
         ctx.meta[_TERMS] = AskingTerms(reason, approvers, expires, dry_run)
-        command(*args, **kwargs)
+        if isinstance(answer := command(*args, **kwargs), Answer):
+            finish(answer)  # it may list the problems of a file, and then ends the command
         raise _nothing_to_ask()
 
     return with_asking

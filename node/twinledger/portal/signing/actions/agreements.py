@@ -2,8 +2,13 @@
 
 from twinledger.client import Ledger, Operation, Simulation, TransactionReceipt, connect, operations
 from twinledger.client.internal.connection import session_of
-from twinledger.client.internal.governing import acceptance
-from twinledger.client.internal.writing import ClosingRequest, closing, declining, writer_of
+from twinledger.client.internal.writing import (
+    ClosingRequest,
+    acceptance,
+    closing,
+    declining,
+    writer_of,
+)
 from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.escapes import escape_path, escape_twin_id
 from twinledger.mirror.reading.mirror import Mirror
