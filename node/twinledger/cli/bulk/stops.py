@@ -26,8 +26,7 @@ from twinledger.bulk.tables.asking.shared_parts import SharedParts
 from twinledger.bulk.tables.mapping import Options, TableMapping
 from twinledger.bulk.tables.source_checks import CheckedSource, is_between_tables
 from twinledger.cli.bulk.next_commands import answer_words, import_command, with_answers
-from twinledger.cli.shell.failures import report, report_json
-from twinledger.cli.shell.output import wants_json
+from twinledger.cli.shell.failures import error_text, report_with_choices
 from twinledger.cli.shell.table_options import placeholder
 from twinledger.client import ImportPlan, LedgerError
 from twinledger.core.ledger.errors import Code
@@ -66,11 +65,13 @@ def stop_at_questions(error: FileAmbiguous, files: Sequence[str], options: Optio
                 " twins, import each on its own."
             )
         lines += [f"Next: {_next_step(inquiry, own)}:", *_command_lines(own)] if own else []
-    if wants_json():
-        hints = [it for each in error.inquiries for it in each.hints]
-        _print_json(error, commands, questions=to_json(error.questions), hints=hints)
-    else:
-        click.echo("\n".join(lines), err=True)
+    report_with_choices(
+        error,
+        "\n".join(lines),
+        questions=to_json(error.questions),
+        hints=[hint for inquiry in error.inquiries for hint in inquiry.hints],
+        commands=[command._asdict() for command in commands],
+    )
     click.get_current_context().exit(1)
 
 
@@ -94,17 +95,17 @@ def stop_at_plan(
         for answer in plan.answers
         if _fits(answer, files, options)
     ]
-    if wants_json():
-        _print_json(error, commands)
-    else:
-        if error.code is Code.IMPORT_REFUSED and any(
-            "--skip-refused" not in it.command for it in commands
-        ):
-            step = "Run the command that is right, or correct the file. Nothing was recorded."
-            error = LedgerError(error.code, error.detail, next_step=step)
-        is_below_plan = plan.answers and sys.stdout.isatty() and sys.stderr.isatty()
-        report(LedgerError(error.code, next_step=error.next_step) if is_below_plan else error)
-        click.echo("\n".join(_command_lines(commands)), err=True)
+    worded = error
+    can_mend = any("--skip-refused" not in command.command for command in commands)
+    if error.code is Code.IMPORT_REFUSED and can_mend:
+        step = "Run the command that is right, or correct the file. Nothing was recorded."
+        worded = LedgerError(error.code, error.detail, next_step=step)
+    if (
+        plan.answers and sys.stdout.isatty() and sys.stderr.isatty()
+    ):  # the plan above has the detail
+        worded = LedgerError(worded.code, next_step=worded.next_step)
+    text = "\n".join([error_text(worded), *_command_lines(commands)])
+    report_with_choices(error, text, commands=[command._asdict() for command in commands])
     click.get_current_context().exit(1)
 
 
@@ -177,10 +178,6 @@ def _command_lines(commands: Sequence[_Next]) -> Iterator[str]:
         if each.choices:
             yield printable(f"  - {'; '.join(each.choices)}:")
         yield f"    {each.command}"
-
-
-def _print_json(error: LedgerError, commands: Sequence[_Next], **more: object) -> None:
-    report_json(error, **more, commands=[each._asdict() for each in commands])
 
 
 def _question_lines(inquiry: Inquiry) -> Iterator[str]:

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 import click
 
 from twinledger.cli.shell.advice import completed, forget_option
-from twinledger.cli.shell.output import print_sentence, wants_json, warnings_json
+from twinledger.cli.shell.output import sentence, wants_json, warnings_json
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.json_form import to_json
 
@@ -18,11 +18,23 @@ def report(error: LedgerError, **more: object) -> None:
         forget_option("--node")
     if wants_json():
         report_json(error, **_particulars(error), **more)
-    elif error.code is Code.PLATFORM_UNSUPPORTED:
-        click.echo(f"Error {error.code}: {error.message} {error.next_step}", err=True)
     else:
-        text = f"Error {error.code}: {error.message}\n  Next: {error.next_step}"
-        print_sentence(completed(text), err=True)
+        click.echo(error_text(error), err=True)
+
+
+def error_text(error: LedgerError) -> str:
+    """Returns an error and its next step for people."""
+    if error.code is Code.PLATFORM_UNSUPPORTED:
+        return f"Error {error.code}: {error.message} {error.next_step}"
+    return sentence(completed(f"Error {error.code}: {error.message}\n  Next: {error.next_step}"))
+
+
+def report_with_choices(error: LedgerError, text: str, **choices: object) -> None:
+    """Writes an error that the user can settle: as a text, or with its `choices` for `--json`."""
+    if wants_json():
+        report_json(error, **choices)
+    else:
+        click.echo(text, err=True)
 
 
 def report_to_programs(error: LedgerError) -> None:
