@@ -1,7 +1,7 @@
 """Warnings after a transaction: rules that failed, and actions that have not reached each twin."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from twinledger.client.connection.session import Session
 from twinledger.client.plans.consequences.cache import RuleCache, harmless
@@ -10,10 +10,15 @@ from twinledger.client.reading.best_effort import best_effort, some
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.deferred import deferred
 from twinledger.core.ledger.errors import Code, suppress_codes
 from twinledger.core.ledger.receipt import UNKNOWN_DURATION, EventKind, Firing
 from twinledger.core.proofs.wording.phrases import plural
-from twinledger.core.proofs.wording.rule_terms import REFUSED_TWINS
+
+if TYPE_CHECKING:
+    from twinledger.core.proofs.wording import rule_terms
+else:
+    rule_terms = deferred("twinledger.core.proofs.wording.rule_terms")
 
 _RULES_AGE_SECONDS: Final = 1.0
 _TWINS_READ_MAX: Final = 8
@@ -54,7 +59,7 @@ def failures(firings: Iterable[Firing], *, simulated: bool = False) -> Iterator[
             reason = ": ".join(filter(None, (each.code, each.detail))) or "no reason given"
             text = f"The rule {rule} {fails} on {twins} ({reason})."
             text += f" The transaction itself {takes} effect."
-            advice = f" {REFUSED_TWINS}." if origin and not simulated else ""
+            advice = f" {rule_terms.REFUSED_TWINS}." if origin and not simulated else ""
             fields = {"rule": rule, "twin": each.twin_id, "error": each.code}
             yield Finding("RULE_FAILED", text.replace("`", "'") + advice, **fields)
 
