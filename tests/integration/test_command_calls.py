@@ -9,6 +9,7 @@ from twinledger.client import (
     Code,
     DoesNotFit,
     LedgerError,
+    LedgerWarning,
     Permission,
     SampleSource,
     Slot,
@@ -49,13 +50,15 @@ def maker(site):
 
 
 def test_typed_texts_are_read_as_the_model_means_them(maker):
-    texts = {"serial": "0071"}
+    texts = {"serial": "1.10"}
     values = maker.twins.parse("pump-1", texts, model="dtmi:maker:Pump;1")
-    assert values == {"serial": "0071"}
+    assert values == {"serial": "1.10"}
     with refused(Code.NUMBER_AMBIGUOUS):
         maker.twins.parse("pump-1", texts, model="")
     with refused(Code.MODEL_VIOLATION):
-        maker.twins.parse("pump-1", {"colour": "red"}, model="dtmi:maker:Pump;1", strict=True)
+        maker.twins.parse(
+            "pump-1", {"heat": "warm"}, slot=Slot.SERIES, model="dtmi:maker:Pump;1", strict=True
+        )
     maker.twins.create("pump-1", model="dtmi:maker:Pump;1", set=values)
     assert maker.twins.parse("pump-1", {"heat": "20"}, slot=Slot.SERIES) == {"heat": 20.0}
     maker.readings.record_value("pump-1", "heat", "20")
@@ -90,7 +93,8 @@ def test_a_table_is_recorded_once_and_a_conflict_stops_it(maker, tmp_path):
     other = first.replace("1.5", "9.5")
     with refused(Code.IMPORT_CONFLICT):
         record(other)
-    assert record(other, dry_run=True).refusal.code is Code.IMPORT_CONFLICT
+    with pytest.warns(LedgerWarning, match="already has a sample"):
+        assert record(other, dry_run=True).refusal.code is Code.IMPORT_CONFLICT
     assert record(other, on_conflict="skip").conflicts == 1
     with refused(Code.BAD_REQUEST, "on_conflict"):
         record(other, on_conflict="guess")
@@ -127,7 +131,8 @@ def test_a_transaction_that_is_signed_offline_can_be_sent(maker):
 
 
 def test_screening_names_the_line_that_would_disclose_a_private_value(maker):
-    maker.twins.create("pack", set={"price": 5}, readers=[])
+    maker.twins.create("pack", set={"colour": "blue"})
+    maker.content.set("pack", {"price": 5})
     lines = [
         (1, [op.update_twin("pack", set={"colour": "red"})]),
         (3, [op.update_twin("pack", set={"price": 6})]),
@@ -135,7 +140,7 @@ def test_screening_names_the_line_that_would_disclose_a_private_value(maker):
     maker.screening().check_file(lambda: lines[:1])
     with refused(Code.PROPERTY_IS_PRIVATE, "line 3"):
         maker.screening().check_file(lambda: lines)
-    erasure = maker.prepare.erase("pack", everything=True)
+    erasure = maker.prepare.erase("pack", "price")
     assert [content.path for content in erasure.erased_contents] == ["reported/price"]
     assert maker.content.get("pack", "price") == 5
 

@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Any, BinaryIO, Final
 
 import click
 
-from twinledger.bulk.readings.sample_files import SampleFile, SampleSource
+from twinledger.bulk.readings.file_samples import SampleFile
+from twinledger.bulk.readings.sources import SampleSource
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.table import argument
 from twinledger.cli import verify_page

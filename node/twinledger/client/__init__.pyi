@@ -13,9 +13,9 @@ from twinledger.bulk.importing.plan import ImportResult as ImportResult
 from twinledger.bulk.questions import FileAmbiguous as FileAmbiguous
 from twinledger.bulk.questions import FileAnswer as FileAnswer
 from twinledger.bulk.questions import FileQuestion as FileQuestion
-from twinledger.bulk.readings.recording import Readership as Readership
-from twinledger.bulk.readings.recording import RecordedSeries as RecordedSeries
-from twinledger.bulk.readings.sample_files import SampleSource as SampleSource
+from twinledger.bulk.readings.results import Readership as Readership
+from twinledger.bulk.readings.results import RecordedSeries as RecordedSeries
+from twinledger.bulk.readings.sources import SampleSource as SampleSource
 from twinledger.client import offline as offline
 from twinledger.client import operations as operations
 from twinledger.client import proofs as proofs

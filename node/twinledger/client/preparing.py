@@ -21,7 +21,6 @@ from twinledger.client.wire import Value
 from twinledger.core.ledger.deferred import deferred
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.roles import Role
-from twinledger.core.twins.operations.share_exposure import needs_share_check
 from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.system.arguments.checking import checked_methods
 from twinledger.system.arguments.forms import Count, Seconds, Time
@@ -33,7 +32,9 @@ if TYPE_CHECKING:
     from twinledger.client.content import contents
     from twinledger.client.correcting import corrector, periods
     from twinledger.client.plans.consequences import needed_parties
+    from twinledger.core.twins.operations import share_exposure
 else:
+    share_exposure = deferred("twinledger.core.twins.operations.share_exposure")
     access = deferred("twinledger.client.access")
     alarms = deferred("twinledger.client.alarms")
     custody = deferred("twinledger.client.custody")
@@ -190,7 +191,7 @@ class Preparations:
             share_labels=share_labels,
             share_narratives=share_narratives,
         )
-        return PreparedChange(transactions, public=needs_share_check(twin_id))
+        return PreparedChange(transactions, public=share_exposure.needs_share_check(twin_id))
 
     async def unshare(
         self,

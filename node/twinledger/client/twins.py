@@ -388,7 +388,7 @@ class Twins(TwinSeries):
         model: str | None = None,
         strict: bool = False,
     ) -> dict[str, PropertyValue]:
-        """Reads typed texts, such as `0071` or `3 bar`, as the twin's model means them.
+        """Reads typed texts, such as `1.10` or `3 bar`, as the twin's model means them.
 
         Without a model, a text is the number or the JSON that it looks like, or else itself.
 

@@ -21,7 +21,7 @@ from scripts.benchmark.chain import BLOCK_US, TIME_US, Chain
 from scripts.benchmark.machine import cpu_seconds
 from scripts.benchmark.parts import disk
 from scripts.benchmark.systems import ledger
-from twinledger.bulk.readings.sample_files import SampleSource
+from twinledger.bulk.readings.sources import SampleSource
 from twinledger.client import Ledger, Operation, Samples, operations
 from twinledger.client.delivery.loads import operations_of, pack
 from twinledger.core.ledger.limits import DEFAULT_LIMITS

@@ -1,6 +1,10 @@
 """The readings of one series, typed or from a table: `ledger.readings`.
 
-Read in this order: ``readings`` (the calls), ``recording`` (their steps), ``sample_files`` (reads a
-table, also for `twinledger verify`), ``sample_types`` (by the model or the series) and
-``comparison`` (with what is recorded). ``questions`` words what a table leaves open.
+Read in this order:
+
+* ``readings``: the calls, with their ``results``.
+* ``sources`` reads a file into ``file_samples``, also for `twinledger verify`. A file that is more
+  than plain CSV goes through ``from_tables``, and ``questions`` words what it leaves open.
+* ``sample_types`` chooses how to read it, by the model or by what the series holds.
+* ``comparison`` finds what is new, and ``recording`` checks and sends that.
 """

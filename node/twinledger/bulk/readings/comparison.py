@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from twinledger.bulk.importing.samples.classifying import Clash, FileKind, classify
 from twinledger.bulk.importing.samples.private import unseen_periods
-from twinledger.bulk.readings.sample_files import SampleFile
+from twinledger.bulk.readings.file_samples import SampleFile
 from twinledger.client.reading.series.corrected_hours import (
     FormerSamples,
     former_samples,

@@ -3,22 +3,29 @@
 import time
 from collections.abc import Iterable
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
-from twinledger.bulk.readings.recording import RecordedSeries, SeriesRecording, Terms
-from twinledger.bulk.readings.sample_files import SampleSource
-from twinledger.bulk.readings.sample_types import fitted_file
+from twinledger.bulk.readings.results import RecordedSeries
+from twinledger.bulk.readings.sources import SampleSource
 from twinledger.client.parsing import Parser
 from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series.privacy import Keep, Privacy
 from twinledger.client.samples import Samples
 from twinledger.client.twins import Twins
 from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.deferred import deferred
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.escapes import twin_name
 from twinledger.system.arguments.checking import checked_methods
 from twinledger.system.arguments.forms import Count
 from twinledger.system.arguments.names import PathName, TwinName
 from twinledger.system.consent import consenting
+
+if TYPE_CHECKING:
+    from twinledger.bulk.readings import recording, sample_types
+else:
+    recording = deferred("twinledger.bulk.readings.recording")
+    sample_types = deferred("twinledger.bulk.readings.sample_types")
 
 
 @checked_methods
@@ -79,7 +86,7 @@ class Readings:
         """
         if on_conflict not in ("stop", "skip", "write"):
             raise LedgerError(Code.BAD_REQUEST, "on_conflict must be stop, skip or write")
-        terms = Terms(
+        terms = recording.Terms(
             Privacy.of(readers, keep, copies),
             dry_run=dry_run,
             for_approval=for_approval,
@@ -88,12 +95,12 @@ class Readings:
             correction_reason=correction_reason,
             one_by_one=one_by_one,
         )
-        file = await fitted_file(
+        file = await sample_types.fitted_file(
             self._writer, twin_id, series, source, force=force, refuses_codes=not as_number
         )
-        recording = SeriesRecording(self._writer, self._twins, twin_id, series, terms)
+        steps = recording.SeriesRecording(self._writer, self._twins, twin_id, series, terms)
         with consenting(public, allow_commands, ignore_rules):
-            return await recording.of_file(source, file)
+            return await steps.of_file(source, file)
 
     async def record_value(
         self,
@@ -115,12 +122,14 @@ class Readings:
 
         The text is read as `Twins.parse` reads it, unless `as_text` or `as_number` decides.
         """
-        terms = Terms(Privacy.of(readers, keep, copies), dry_run=dry_run, for_approval=for_approval)
+        terms = recording.Terms(
+            Privacy.of(readers, keep, copies), dry_run=dry_run, for_approval=for_approval
+        )
         parser = Parser(self._writer, twin_id)
         value = await parser.sample(series, text, as_text=as_text, as_number=as_number)
-        recording = SeriesRecording(self._writer, self._twins, twin_id, series, terms)
+        steps = recording.SeriesRecording(self._writer, self._twins, twin_id, series, terms)
         with consenting(public, ignore_rules=ignore_rules):
-            return await recording.of_sample(Samples([time.time_ns() // 1000], [value]))
+            return await steps.of_sample(Samples([time.time_ns() // 1000], [value]))
 
     async def read_file(self, twin_id: TwinName, series: PathName, source: SampleSource) -> Samples:
         """Returns a table's samples as the series takes them, such as for `Twins.correct`.
@@ -128,5 +137,5 @@ class Readings:
         If the table has several series, as an export does, this twin's is taken.
         """
         own = replace(source, twin=twin_name(twin_id))
-        file = await fitted_file(self._writer, twin_id, series, own)
+        file = await sample_types.fitted_file(self._writer, twin_id, series, own)
         return Samples(map(Timestamp, file.times_us), file.values)

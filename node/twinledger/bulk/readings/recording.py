@@ -2,11 +2,13 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from twinledger.bulk.readings.comparison import compared, conflict_error, recorded_before
-from twinledger.bulk.readings.sample_files import SampleFile, SampleSource
+from twinledger.bulk.readings.file_samples import SampleFile
+from twinledger.bulk.readings.results import RESUME, Readership, RecordedSeries
 from twinledger.bulk.readings.sample_types import with_recorded_words
+from twinledger.bulk.readings.sources import SampleSource
 from twinledger.client import operations
 from twinledger.client.connection.failures import not_approvable
 from twinledger.client.correcting.corrector import Corrected, SeriesCorrector, Wanted
@@ -19,59 +21,13 @@ from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series.privacy import Privacy
 from twinledger.client.reading.series.corrected_hours import FormerSamples
 from twinledger.client.reading.twin_rules import in_order_for_rules
-from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.samples import Samples, check_not_ahead
 from twinledger.client.sending.trusted import has_private_series
 from twinledger.client.twins import Twins
 from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.ledger.frozen import frozen
-from twinledger.core.twins.private.retention import audience
 from twinledger.core.twins.series.corrections import SampleChange
-
-RESUME: Final = "The same command, without --force, records what is missing."
-
-
-@frozen
-class Readership:
-    """Who gets some private samples, and how many days they are kept; 0 is for ever."""
-
-    readers: Sequence[str]
-    keep_days: int
-
-    def __str__(self) -> str:
-        return audience(self.readers, self.keep_days)
-
-
-@frozen
-class RecordedSeries:
-    """The result of `Readings.record_file` or `Readings.record_value`.
-
-    Attributes:
-        samples: The samples that were new to the series.
-        receipts: The receipts of their transactions; none if nothing was sent.
-        skipped: The number of lines that the series already had.
-        conflicts: The number of lines that were left out, because their time has another value.
-        gaps: The number of rows without a reading.
-        notes: How the table was read.
-        corrected: The corrections, if there were any.
-        private: Who gets the samples; empty if they are public.
-        simulation: In a dry run of public samples, what their first transaction would do.
-        refusal: In a dry run, the conflict that would stop the real one.
-        operations: With `for_approval`, the transaction to ask for; empty if nothing is new.
-    """
-
-    samples: Samples
-    receipts: Sequence[TransactionReceipt] = ()
-    skipped: int = 0
-    conflicts: int = 0
-    gaps: int = 0
-    notes: Sequence[str] = ()
-    corrected: Corrected | None = None
-    private: Sequence[Readership] = ()
-    simulation: Simulation | None = None
-    refusal: LedgerError | None = None
-    operations: Sequence[Operation] = ()
 
 
 @frozen

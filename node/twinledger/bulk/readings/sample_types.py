@@ -2,7 +2,8 @@
 
 from dataclasses import replace
 
-from twinledger.bulk.readings.sample_files import SampleFile, SampleSource
+from twinledger.bulk.readings.file_samples import SampleFile
+from twinledger.bulk.readings.sources import SampleSource
 from twinledger.client.plans.writer import Writer
 from twinledger.client.samples import Samples
 from twinledger.client.wire import PropertyValue

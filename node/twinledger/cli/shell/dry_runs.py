@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 import click
 
-from twinledger.cli.shell.answers import Answer, show
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.asking.options import submit
 from twinledger.cli.shell.output import sentence
 from twinledger.cli.shell.rendering import differences_text, event_lines
@@ -38,18 +38,6 @@ def write_answer(
     if isinstance(result, Simulation):
         return Answer(result, simulation_lines(result), warnings)
     return Answer(result, _receipt_lines(result, notes), warnings)
-
-
-def print_result(
-    result: TransactionReceipt | Simulation, warnings: Sequence[str], *, notes: Sequence[str] = ()
-) -> None:
-    """Prints the answer of `write_answer`."""
-    show(write_answer(result, warnings, notes=notes))
-
-
-def print_simulation(simulation: Simulation, warnings: Sequence[str]) -> None:
-    """Prints the answer of `write_answer`."""
-    show(write_answer(simulation, warnings))
 
 
 def _receipt_lines(receipt: TransactionReceipt, notes: Iterable[str]) -> Iterator[str]:

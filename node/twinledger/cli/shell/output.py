@@ -71,21 +71,6 @@ def note_lines(*notes: str) -> Iterator[str]:
         yield sentence("\n".join(notes))
 
 
-def print_notes(*notes: str) -> None:
-    """Prints general caveats and details with `--explain`."""
-    if not wants_json():
-        for line in note_lines(*notes):
-            click.echo(line)
-
-
-def print_answer(content: Any, text: str) -> None:
-    """Prints `content` with `--json`, and otherwise `text`."""
-    if wants_json():
-        print_json(content)
-    else:
-        click.echo(text)
-
-
 def print_json(content: Any) -> None:
     """Prints records, messages or plain data as one JSON document (docs/json.md)."""
     _print_document(content, indent=2)
@@ -105,11 +90,6 @@ def _print_document(content: Any, indent: int | None) -> None:
     click.echo(json_text(content, indent))
     if (ctx := click.get_current_context(silent=True)) and _WARNINGS in ctx.meta:
         ctx.meta[_WARNINGS].unprinted.clear()
-
-
-def print_fields(fields: Iterable[tuple[str, Any]]) -> None:
-    """Prints the text of `fields_text`."""
-    click.echo(fields_text(fields))
 
 
 def fields_text(fields: Iterable[tuple[str, Any]]) -> str:
@@ -134,11 +114,6 @@ def sentence(text: str) -> str:
 def print_sentence(text: str, *, err: bool = False) -> None:
     """Prints the text of `sentence`."""
     click.echo(sentence(text), err=err)
-
-
-def print_table(columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> None:
-    """Prints the text of `table_text`."""
-    click.echo(table_text(columns, rows))
 
 
 def table_text(columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> str:

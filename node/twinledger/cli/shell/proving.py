@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from twinledger.cli.shell.advice import next_command
-from twinledger.cli.shell.answers import Answer, narrate, show
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.options import FILE
 from twinledger.client import Proof, Question, TrustedHead
@@ -46,29 +46,6 @@ def prove_to_file(
     proof = connection.run(lambda ledger: ledger.prove(question, trusted=trusted))
     save_proof(proof, out)
     return proof_answer(proof, head, out, connection)
-
-
-def write_proof(question: Question, head: Path | None, out: Path, connection: Connection) -> None:
-    """Prints the answer of `prove_to_file`."""
-    show(prove_to_file(question, head, out, connection))
-
-
-def deliver_proof(
-    proof: Proof, head: Path | None, out: Path, connection: Connection, warnings: Sequence[str] = ()
-) -> None:
-    """Writes a verified proof, and prints what it proves."""
-    save_proof(proof, out)
-    show(proof_answer(proof, head, out, connection, warnings))
-
-
-def print_condition(proof: Proof) -> None:
-    """Prints `condition_lines`."""
-    narrate(condition_lines(proof))
-
-
-def print_proof(proof: Proof, out: Path, connection: Connection, head: Path | None = None) -> None:
-    """Prints `proof_lines`."""
-    narrate(proof_lines(proof, out, connection, head))
 
 
 def proof_answer(

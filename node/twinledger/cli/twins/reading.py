@@ -13,6 +13,7 @@ from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.answers import (
     Answer,
     for_people,
+    for_programs,
     show,
 )
 from twinledger.cli.shell.arguments import moment_of
@@ -318,7 +319,8 @@ def list_twins(active: bool, column: str | None, connection: Connection, **filte
                 yield summary, [twin.reported.get(path or "")] if isinstance(twin, Twin) else []
 
     twins = connection.collect(rows)
-    return Answer({"twins": [_list_json(*row) for row in twins]}, _list_lines(twins, column))
+    entries = for_programs(lambda: [_list_json(*row) for row in twins])
+    return Answer({"twins": entries}, _list_lines(twins, column))
 
 
 def _list_json(twin: TwinSummary, values: Sequence[Any]) -> dict[str, Any]:

@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from twinledger.bulk.readings.recording import RESUME
+from twinledger.bulk.readings.results import RESUME
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.cli.content.arguments import private_series_options
 from twinledger.cli.shell.answers import (

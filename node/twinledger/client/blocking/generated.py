@@ -23,8 +23,8 @@ from twinledger.bulk.exporting.result import Export, ExportProgress
 from twinledger.bulk.importing.imports import Imports
 from twinledger.bulk.importing.plan import ImportPlan, ImportResult, ProgressCallback
 from twinledger.bulk.readings.readings import Readings
-from twinledger.bulk.readings.recording import RecordedSeries
-from twinledger.bulk.readings.sample_files import SampleSource
+from twinledger.bulk.readings.results import RecordedSeries
+from twinledger.bulk.readings.sources import SampleSource
 from twinledger.client.access import AccessControl
 from twinledger.client.alarms import ClosedAlarms
 from twinledger.client.approvals.approvals import Approvals

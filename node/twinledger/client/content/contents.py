@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
-from contextlib import AbstractContextManager, aclosing
+from contextlib import aclosing
 from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -35,7 +35,6 @@ from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.names import Section
 from twinledger.core.twins.content.records import Content
 from twinledger.core.twins.content.rights import holders_of
-from twinledger.core.twins.operations.share_exposure import needs_share_check
 from twinledger.system.arguments.checking import checked_methods
 from twinledger.system.arguments.forms import Count, Seconds, Time
 from twinledger.system.arguments.names import PathName, TwinName
@@ -53,7 +52,9 @@ if TYPE_CHECKING:
         staging,
     )
     from twinledger.client.content import status as content_status
+    from twinledger.core.twins.operations import share_exposure
 else:
+    share_exposure = deferred("twinledger.core.twins.operations.share_exposure")
     changing = deferred("twinledger.client.content.changing")
     guards = deferred("twinledger.client.content.guards")
     fetching = deferred("twinledger.client.content.fetching")
@@ -362,7 +363,9 @@ class Contents:
             share_labels=share_labels,
             share_narratives=share_narratives,
         )
-        with consenting(ignore_rules=ignore_rules), declaring_checked(twin_id):
+        # For imported documents, `public` tells nodes that the checks of `sharing` have passed.
+        is_checked = share_exposure.needs_share_check(twin_id)
+        with consenting(public=is_checked, ignore_rules=ignore_rules):
             return await self._apply(changes, timeout_seconds, authors, dry_run)
 
     async def unshare(
@@ -574,11 +577,6 @@ def _change(
     return guards.ContentChange(selection.twin, name, selection, *parts, seconds)
 
 
-def declaring_checked(twin_id: str) -> AbstractContextManager[None]:
-    """Lets nodes take the shares of a `with` block, which `sharing` must have returned."""
-    return consenting(public=needs_share_check(twin_id))
-
-
 async def sharing(
     contents: Contents,
     twin_id: str,
@@ -600,7 +598,7 @@ async def sharing(
         selection.series.note_members({each.name for each in state.consortium.members})
     readers = frozenset(readers)
     transactions = selection.sharing(readers, days, makes_private=make_private)
-    if needs_share_check(twin_id):
+    if share_exposure.needs_share_check(twin_id):
         terms = guards.Sharing(readers, days, frozenset(share_labels), share_narratives)
         for guard in guards.all_guards():
             await guard.check_sharing(_change(contents, selection, name, seconds), terms)

@@ -4,13 +4,12 @@ import asyncio
 from collections import Counter, deque
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from twinledger.client.content.contents import Contents
 from twinledger.client.content.private_paths import TWINS_MAX
 from twinledger.client.operations import Operation
 from twinledger.client.plans.rehearsing.history_guard import has_acceptance, old_series, stop
-from twinledger.client.plans.rehearsing.rehearsal import Rehearsal
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.twin_lists import for_each
 from twinledger.client.sending.guards import check_operations
@@ -25,6 +24,9 @@ from twinledger.core.twins.operations.exposure import path_of
 from twinledger.core.twins.operations.registry import read_operation
 from twinledger.system.consent import OLD_US, current_consent
 from twinledger.v1.operation_pb2 import UpdateTwin
+
+if TYPE_CHECKING:
+    from twinledger.client.plans.rehearsing.rehearsal import Rehearsal
 
 type _Line = tuple[int, Sequence[Operation]]
 

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.ledger.refusals import refused
 from twinledger.bulk.importing.naming import Naming
-from twinledger.bulk.readings.sample_files import SampleSource
+from twinledger.bulk.readings.sources import SampleSource
 from twinledger.core.ledger import escapes, names
 from twinledger.core.ledger.errors import Code
 from twinledger.core.ledger.escapes import grammar

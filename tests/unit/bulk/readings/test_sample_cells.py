@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 
 from tests.support.ledger.refusals import refused
-from twinledger.bulk.readings.sample_files import SampleSource
+from twinledger.bulk.readings.sources import SampleSource
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.core.inputs.cells import cell_text
 from twinledger.core.inputs.times import parse_time

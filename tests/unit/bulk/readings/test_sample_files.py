@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.ledger.refusals import refused
-from twinledger.bulk.readings.sample_files import SampleFile, SampleSource
+from twinledger.bulk.readings.file_samples import SampleFile
+from twinledger.bulk.readings.sources import SampleSource
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.client import Code, LedgerError, PropertyValue, Timestamp
 from twinledger.core.inputs.cells import sample_lines

@@ -8,7 +8,7 @@ from functools import partial
 import pytest
 
 from twinledger.bulk.questions import Doubts, FileAnswer, together
-from twinledger.bulk.readings.sample_files import SampleSource
+from twinledger.bulk.readings.sources import SampleSource
 from twinledger.bulk.records import RefusedTwin, SampleRun
 from twinledger.bulk.sources import opened_source, read_source
 from twinledger.bulk.tables.asking.inquiries import READINGS_MAX, inquire, try_reading

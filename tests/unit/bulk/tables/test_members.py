@@ -13,7 +13,7 @@ import pytest
 from tests.support.bulk.tables import Reading
 from tests.support.ledger.refusals import refused
 from twinledger.bulk import packages
-from twinledger.bulk.readings.sample_files import SampleSource
+from twinledger.bulk.readings.sources import SampleSource
 from twinledger.bulk.sources import read_source
 from twinledger.bulk.tables.asking.sensor_names import SensorNames
 from twinledger.bulk.tables.mapping import TableMapping

@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.bulk.tables import read
 from tests.support.ledger.refusals import refused
-from twinledger.bulk.readings.sample_files import SampleSource
+from twinledger.bulk.readings.sources import SampleSource
 from twinledger.bulk.records import SampleRun
 from twinledger.bulk.sources import read_source
 from twinledger.bulk.tables.mapping import TableMapping

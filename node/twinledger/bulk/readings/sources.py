@@ -13,54 +13,40 @@ from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from pathlib import Path
-from typing import Final, Self
+from typing import TYPE_CHECKING, Final, Self
 
-from twinledger.bulk.readings.questions import all_questions
+from twinledger.bulk.readings.file_samples import STANDARD_INPUT, SampleFile
 from twinledger.bulk.records import (
-    PRIVATE_COLUMNS,
-    Gaps,
-    Loss,
-    Note,
     Record,
-    Refusal,
-    SampleRun,
-    Tally,
     advised_options,
-    code_of,
 )
-from twinledger.bulk.tables import values
 from twinledger.bulk.tables.mapping import TableMapping
-from twinledger.bulk.tables.reading import open_table
-from twinledger.bulk.tables.samples.reader import SampleReader
-from twinledger.bulk.tables.table import (
-    WRONG_WIDTH,
-    Table,
-    first_block,
-    folded,
-    quoted,
-)
-from twinledger.bulk.tables.text.delimited import NO_LINE_END
 from twinledger.bulk.tables.text.wrappers import unwrapped
-from twinledger.bulk.tables.times import reader as times
 from twinledger.bulk.temporary import TemporaryFolder, delete_abandoned
 from twinledger.client.samples import sample_of
-from twinledger.client.wire import PropertyValue
 from twinledger.core.inputs.cells import (
     GAPS_AMONG_NUMBERS,
     SHEET_ERROR,
     Kind,
     kind_of,
-    written,
 )
 from twinledger.core.inputs.headers import beyond_name, unit_in
 from twinledger.core.inputs.numerals import numeral_of
 from twinledger.core.inputs.times import parse_time
 from twinledger.core.inputs.values import LOGGER_NUMBERS, read_number, read_sample
+from twinledger.core.ledger.deferred import deferred
 from twinledger.core.ledger.errors import Code, LedgerError
-from twinledger.core.ledger.escapes import short_path_name, short_twin_name
 from twinledger.core.ledger.untrusted import shortened
 from twinledger.system.files.text import as_utf8
 from twinledger.system.files.user_files import errors_naming, read_file
+
+if TYPE_CHECKING:
+    from twinledger.bulk.readings import from_tables, questions
+    from twinledger.bulk.tables import reading as table_reading
+else:
+    from_tables = deferred("twinledger.bulk.readings.from_tables")
+    questions = deferred("twinledger.bulk.readings.questions")
+    table_reading = deferred("twinledger.bulk.tables.reading")
 
 _FOREIGN_SEPARATOR: Final = re.compile(r"[;|\t]")
 """ISO 8601 would read the date and the value in 2026-03-01;12,5 as a time."""
@@ -68,57 +54,8 @@ _EARLIEST_BARE_US: Final = 10**14
 """A smaller bare number is a row's number or a compact date rather than a time before 1973."""
 _NEVER_MEANT: Final = re.compile(r'^=".*"$|^[\0\x1a]|[\0\x1a]$')
 """A formula or padding. Any other text of a plain file keeps all its characters."""
-_STANDARD_INPUT: Final = "standard input"
 _FILE_CODES: Final = (Code.FILE_AMBIGUOUS, Code.FILE_UNREADABLE, Code.FILE_TOO_LARGE)
 """Programs know these faults of a file of samples as BAD_REQUEST."""
-_REFUSALS: Final[dict[str, str]] = {
-    times.EMPTY_TIME: "is not a time like 2027-03-01 08:00:00",
-    times.NO_TIME: "is not a time like 2027-03-01 08:00:00; --time-format takes another pattern",
-    values.NO_NUMBER: "is not a number, but other values are; --gap TEXT leaves it out",
-    values.NOT_FINITE: "is not finite; --gap TEXT leaves it out",
-}
-
-
-@dataclass(slots=True)
-class SampleFile:
-    """The samples of a file, in its order.
-
-    Attributes:
-        name: What errors call the file.
-        times_us: The times, microseconds since 1970.
-        values: The values.
-        texts: The values as they were written.
-        lines: The number of each sample's line, from 1.
-        zoneless: Whether neither the file nor an option states the zone of some time.
-        gaps: The number of rows that are left out for having no reading.
-        notes: How the file was read, if it is more than plain CSV with a time and a value.
-        has_small_times: Whether a time is a bare number that hardly means microseconds.
-        units: The unit that the file states for a line, if any.
-        is_private: Whether it is an export of private samples.
-    """
-
-    name: str
-    times_us: list[int] = field(default_factory=list)
-    values: list[PropertyValue] = field(default_factory=list)
-    texts: list[str] = field(default_factory=list)
-    lines: list[int] = field(default_factory=list)
-    zoneless: bool = False
-    gaps: int = 0
-    notes: list[str] = field(default_factory=list)
-    has_small_times: bool = False
-    units: dict[int, str] = field(default_factory=dict)
-    is_private: bool = False
-
-    @property
-    def words(self) -> dict[int, str]:
-        """The values that were read as the text that was written, by their lines."""
-        rows = zip(self.lines, self.texts, self.values, strict=True)
-        return {line: text for line, text, value in rows if value == text}
-
-    @property
-    def numerals(self) -> list[str]:
-        """The values that were read as numbers, as they were written."""
-        return [text for text, v in zip(self.texts, self.values, strict=True) if _is_number(v)]
 
 
 @dataclass(frozen=True)
@@ -159,7 +96,7 @@ class SampleSource:
         """Loads a file; `-` is standard input. `options` are those of docs/tables.md, by name."""
         mapping = TableMapping.of(options or {})
         if str(path) == "-":
-            name, raw = _STANDARD_INPUT, sys.stdin.buffer.read()
+            name, raw = STANDARD_INPUT, sys.stdin.buffer.read()
         else:
             name, raw = str(path), read_file(Path(path), Code.BAD_REQUEST)
         return cls(name, raw, mapping, series, as_text, default_zone=default_zone)
@@ -226,12 +163,17 @@ class SampleSource:
         mapping = self._options
         with self._on_disk() as path:
             try:
-                return _samples_in(
-                    open_table(path, self.name, mapping), mapping, self.series, self.twin
+                return from_tables.samples_in(
+                    table_reading.open_table(path, self.name, mapping),
+                    mapping,
+                    self.series,
+                    self.twin,
                 )
             except LedgerError as error:
                 if error.code is Code.FILE_AMBIGUOUS and self.plain is None:
-                    error.detail = all_questions(partial(self._records, path), mapping, error)
+                    error.detail = questions.all_questions(
+                        partial(self._records, path), mapping, error
+                    )
                 code = Code.BAD_REQUEST if error.code in _FILE_CODES else error.code
                 return LedgerError(code, error.detail, fields=error.fields)
 
@@ -256,8 +198,8 @@ class SampleSource:
 
     def _records(self, path: Path, mapping: TableMapping) -> Iterator[Record]:
         mapping = replace(mapping, profile_zone=self.default_zone)
-        table = open_table(path, self.name, mapping)
-        return _reader(table, mapping, self.series).records()
+        table = table_reading.open_table(path, self.name, mapping)
+        return from_tables.reader_of(table, mapping, self.series).records()
 
     def _refusal(self, error: LedgerError) -> LedgerError:
         """Returns an error of the reader of tables with the code that a plain file has for it."""
@@ -272,13 +214,6 @@ class SampleSource:
         if len(are_gaps) > 1:
             return error  # the plain rules may have stopped at a mere gap
         return LedgerError(fault.code, error.detail) if error.code is Code.BAD_REQUEST else fault
-
-
-def _without_hours(table: Table, columns: list[int]) -> tuple[str, ...]:
-    """Returns the columns of a time but for those of bare numbers, such as an hour."""
-    cells = first_block(table).columns
-    kept = (i for i in columns if not all(written(it).isdecimal() for it in cells[i][:1]))
-    return tuple(map(table.reference, kept))
 
 
 def _plain_samples(name: str, raw: bytes, series: str, *, as_text: bool) -> SampleFile | None:
@@ -335,107 +270,6 @@ def _is_refinement(table: SampleFile, plain: SampleFile) -> bool:
         line in words and unwrapped(words[line]) == text != value != words[line]
         for line, text, value in rows
     )
-
-
-def _reader(table: Table, mapping: TableMapping, series: str) -> SampleReader:
-    reader = SampleReader(table, mapping, None, series or "value")
-    if (layout := reader.layout).series is None and not (mapping.column or mapping.value_column):
-        # A series called "hour" or "unit" means that column, and not the one beside it.
-        hours = [i for i in layout.times[1:] if not (mapping.time or _without_hours(table, [i]))]
-        taken = (*hours, *layout.units.values())
-        named = [i for i in taken if folded(table.header[i]) == folded(series)]
-        if not named and len(layout.values) > 1:
-            named = [i for i in layout.values if i == table.find_below(series)]
-        if series and named:
-            mapping = replace(mapping, column=(table.reference(named[0]),))
-            reader = SampleReader(table, mapping, None, series)
-    return reader
-
-
-def _samples_in(table: Table, mapping: TableMapping, series: str, twin: str) -> SampleFile:
-    if table.name == _STANDARD_INPUT and NO_LINE_END in table.notes:
-        table.notes.remove(NO_LINE_END)
-    samples, reader = SampleFile(table.name), _reader(table, mapping, series)
-    runs = []
-    for record in reader.records():
-        match record:
-            case SampleRun():
-                runs.append(record)
-            case Refusal():
-                raise _error_of(record, table)
-            case Gaps(number):
-                samples.gaps += number
-            case Loss(what=what) | Tally(what=what) if what:
-                samples.notes += {f"left out: {what}"}.difference(samples.notes)
-            case Note(text, is_routine=False):
-                samples.notes.append(text)
-    for run in _of_one_series(runs, table.name, (twin, series)):
-        _add(samples, run)
-    if not samples.lines:
-        gaps = ", only gaps; --text reads words as texts" if samples.gaps else ""
-        raise LedgerError(Code.BAD_REQUEST, f"{table.name} has no samples{gaps}")
-    (column,) = reader.layout.values
-    cells = {
-        line: cell
-        for block in table.blocks()
-        for line, cell in zip(block.lines, block.columns[column], strict=True)
-    }
-    samples.texts = [written(cells[each]) for each in samples.lines]
-    samples.zoneless = reader.times.is_profile_zone_used
-    samples.is_private = PRIVATE_COLUMNS[-1] in table.header
-    return samples
-
-
-def _of_one_series(runs: list[SampleRun], name: str, wanted: tuple[str, str]) -> list[SampleRun]:
-    """Returns the runs of a wanted twin and series if there are such, or else of the only one."""
-    names = {(each.twin, each.series) for each in runs}
-    if wanted[0] and wanted not in names:
-        wanted = next((each for each in names if _is_shortened_to(each, wanted)), wanted)
-    if wanted[0] and wanted in names:
-        return [each for each in runs if (each.twin, each.series) == wanted]
-    if len(names) > 1:
-        detail = f"{name} has {len(names):,} series; only an import takes more than one"
-        raise LedgerError(Code.BAD_REQUEST, detail)
-    return runs
-
-
-def _is_shortened_to(names: tuple[str, str], wanted: tuple[str, str]) -> bool:
-    """Returns whether an import gives a twin and a series the wanted names."""
-    (twin, series), depth = names, wanted[1].count("/") + 1
-    with suppress(LedgerError):
-        is_twin = wanted[0] == twin or wanted[0] == short_twin_name(twin)
-        return is_twin and wanted[1] in (series, short_path_name(series, depth))
-    return False
-
-
-def _add(samples: SampleFile, run: SampleRun) -> None:
-    samples.units |= dict.fromkeys(run.lines if run.unit else (), run.unit)
-    for line, *sample in zip(run.lines, run.times_us, run.values, strict=True):
-        try:
-            time_us, value = sample_of(*sample)
-        except LedgerError as error:
-            raise LedgerError(error.code, f"{run.file}, line {line}: {error.detail}") from None
-        samples.times_us.append(time_us)
-        samples.values.append(value)
-        samples.lines.append(line)
-
-
-def _error_of(refusal: Refusal, table: Table) -> LedgerError:
-    code = Code(code_of(refusal.cause) or Code.BAD_REQUEST)
-    words = _REFUSALS.get(refusal.cause, f"is one of the {refusal.cause}")
-    detail = f"{refusal.detail} {words}"
-    if refusal.cause == WRONG_WIDTH:
-        expected = f"{len(table.header)} cells"
-        if (len(table.header), table.separator) == (len(("time", "value")), ","):
-            expected = "a time, a comma and a value"
-        detail = f"expected {expected}, not {quoted(table.separator.join(refusal.cells))}"
-    elif table.is_encoding_assumed and not refusal.detail.isascii():
-        code, detail = Code.BAD_REQUEST, f"not UTF-8, and in CP1252 {detail}"
-    return LedgerError(code, f"{refusal.position}: {detail}")
-
-
-def _is_number(value: PropertyValue) -> bool:
-    return type(value) in (int, float)
 
 
 def _quoted(text: str) -> str:
