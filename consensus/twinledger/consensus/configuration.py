@@ -94,7 +94,8 @@ class Configuration:
         version, warrant = _HEADER.unpack_from(data)
         if version not in (_VERSION, _WITH_RECORD) or warrant > MAX_NUMBER:
             raise BadConfiguration("configuration has an unknown version or warrant")
-        offset, lists = _HEADER.size, list[Nodes]()
+        offset = _HEADER.size
+        lists = list[Nodes]()
         for _ in range(5):
             nodes, offset = _decode_nodes(data, offset)
             lists.append(nodes)
@@ -111,8 +112,10 @@ class Configuration:
 
 def check(configuration: Configuration) -> None:
     """Raises BadConfiguration unless the sets are consistent with each other."""
-    voters, outgoing = set(configuration.voters), set(configuration.outgoing)
-    learners, learners_next = set(configuration.learners), set(configuration.learners_next)
+    voters = set(configuration.voters)
+    outgoing = set(configuration.outgoing)
+    learners = set(configuration.learners)
+    learners_next = set(configuration.learners_next)
     if not voters:
         raise BadConfiguration("a configuration needs a voter")
     if learners & (voters | outgoing):

@@ -137,7 +137,8 @@ class Log:
             return ()
         if low < self._tail_first:
             return self.reader.entries(low, min(high, self._tail_first), max_bytes)
-        end, size = low - self._tail_first, 0
+        end = low - self._tail_first
+        size = 0
         while end < high - self._tail_first:
             size += self._tail[end].size
             if size > max_bytes and end > low - self._tail_first:
@@ -159,7 +160,8 @@ class Log:
         decrease, so a binary search suffices. Usually one entry is read, because the peer has
         already searched its own log.
         """
-        floor, last = self.first_index - 1, min(index, self.last_index)
+        floor = self.first_index - 1
+        last = min(index, self.last_index)
         if last > floor and self._term(last) <= term:
             return last
         candidates = range(floor + 1, last + 1)
@@ -253,5 +255,6 @@ class Log:
         self.commit = self.applied = self.applying = self.stable = self.taken = snapshot.index
         self.last_index = snapshot.index
         self.truncated_from = None
-        self._tail, self._tail_bytes = [], 0
+        self._tail = []
+        self._tail_bytes = 0
         self._tail_first = Index(snapshot.index + 1)

@@ -137,11 +137,13 @@ class Progress:
         if index < self.match or (index == self.match and self.state is REPLICATE):
             self.inflight.free_to(index)
             return False
-        advanced, self.match = index > self.match, index
+        advanced = index > self.match
+        self.match = index
         if self.state is PROBE and index < self.probe_end:
             # It accepted only a part: the rest waits for its driver's verdict. Without progress,
             # retry only after its next heartbeat response, or both nodes would spin.
-            self.next, self.paused = Index(index + 1), not advanced
+            self.next = Index(index + 1)
+            self.paused = not advanced
         elif self.state is REPLICATE:
             self.inflight.free_to(index)
             self.next = max(self.next, Index(index + 1))

@@ -92,7 +92,8 @@ class QuorumProof:
         term, elected = _HEADER.unpack_from(data)
         if not 0 < term < MAX_NUMBER or elected > 1:
             raise ValueError("a proof of an impossible term")
-        parts, offset = list[bytes](), _HEADER.size
+        parts = list[bytes]()
+        offset = _HEADER.size
         while offset < len(data):
             end = offset + 1 + data[offset]
             if end > len(data):

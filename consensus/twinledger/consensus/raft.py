@@ -214,7 +214,9 @@ class Raft:
     def ready(self) -> Ready | None:
         """Returns all pending work, each item once, or None if there is none."""
         core = self._core
-        log, outbox, answers = core.log, core.outbox, core.reads
+        log = core.log
+        outbox = core.outbox
+        answers = core.reads
         if core.role is LEADER:
             if answers.waiting:
                 reads.begin_round(core)
@@ -226,7 +228,8 @@ class Raft:
         answered = answers.ready or answers.aborted
         if not (outbox.messages or writes or applies or answered or core.offer_is_new):
             return None
-        offered, core.offer_is_new = core.offered if core.offer_is_new else None, False
+        offered = core.offered if core.offer_is_new else None
+        core.offer_is_new = False
         return Ready(
             outbox.take_messages(),
             self._take_persist() if writes else None,

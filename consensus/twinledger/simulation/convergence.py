@@ -41,7 +41,8 @@ class Convergence:
         With a small window it takes long to replicate a log: first to a majority, then to a
         newcomer that this majority admitted. Each of the two may restart after an election.
         """
-        knobs, processes = self._context.knobs, self._context.processes.values()
+        knobs = self._context.knobs
+        processes = self._context.processes.values()
         longest = max(process.disk.written.last_index() for process in processes)
         return TIMEOUT_ELECTIONS * knobs.election_us + 4 * knobs.replication_us(longest)
 

@@ -68,7 +68,8 @@ def step(process: Process, raft: Raft) -> bool:
         return False
     height, agreed = process.machine.governed[-1]
     current = raft.configuration
-    voters, learners = _names(agreed.voters), _names(agreed.learners)
+    voters = _names(agreed.voters)
+    learners = _names(agreed.learners)
     if current.joint or (voters == {*current.voters} and learners == {*current.learners}):
         return False
     newcomers = (voters | learners) - set(current.members)

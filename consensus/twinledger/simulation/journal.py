@@ -105,21 +105,28 @@ class Journal:
 
     def compact(self, index: int) -> None:
         """Drops all entries up to `index`, which becomes the base."""
-        term, entry_hash = self.term(index), self.hash(index)
+        term = self.term(index)
+        entry_hash = self.hash(index)
         del self._entries[: index - self.base]
-        self.base, self.base_term, self.base_hash = index, term, entry_hash
+        self.base = index
+        self.base_term = term
+        self.base_hash = entry_hash
         self.damaged = {each for each in self.damaged if each > index}
 
     def restart_at(self, snapshot: Snapshot) -> None:
         """Replaces the log with a snapshot."""
         self._entries.clear()
-        self.base, self.base_term, self.base_hash = snapshot.index, snapshot.term, snapshot.hash
+        self.base = snapshot.index
+        self.base_term = snapshot.term
+        self.base_hash = snapshot.hash
         self.newest_snapshot = snapshot
 
     def copy_from(self, other: "Journal") -> None:
         """Copies another journal's content."""
         self._entries[:] = other.all_entries
-        self.base, self.base_term, self.base_hash = other.base, other.base_term, other.base_hash
+        self.base = other.base
+        self.base_term = other.base_term
+        self.base_hash = other.base_hash
         self.newest_snapshot = other.newest_snapshot
 
 

@@ -130,7 +130,8 @@ class Lifecycle:
             return
         process.paused = False
         self._trace.note(self._scheduler.now, process.id, "resume")
-        backlog, process.backlog = process.backlog, []
+        backlog = process.backlog
+        process.backlog = []
         for action, argument in backlog:
             action(argument)
 

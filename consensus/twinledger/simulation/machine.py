@@ -160,7 +160,7 @@ class Machine:
     @property
     def departed(self) -> set[NodeId]:
         """The nodes that were in an applied configuration and are not in the newest."""
-        known = {node for _, each in self.configurations for node in each.members}
+        known = {node for _, configuration in self.configurations for node in configuration.members}
         return known.difference(self.configuration.members)
 
     def roll_back(self, index: int) -> None:

@@ -78,7 +78,8 @@ def run(
     Raises:
         InvariantBroken: an invariant was violated. Its `report` has what is needed to replay it.
     """
-    cpu, wall = time.process_time(), time.monotonic()
+    cpu = time.process_time()
+    wall = time.monotonic()
     drawn = draw_knobs(seed)
     if liar is not Lies.NOTHING:
         drawn = with_liar(drawn, liar)

@@ -58,10 +58,8 @@ class World:
 
     def _build_nodes(self, durability: DurabilityChecker) -> None:
         """Builds the components that run and connect the nodes."""
-        context, requests = (
-            self.context,
-            RequestHandler(self._reply, self.context.knobs.payload_bytes),
-        )
+        context = self.context
+        requests = RequestHandler(self._reply, self.context.knobs.payload_bytes)
         self.network = Network(context)
         self.lifecycle = Lifecycle(context, self.observer)
         self.snapshots = Snapshots(context, self.network, self.observer)

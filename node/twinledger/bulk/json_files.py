@@ -115,7 +115,9 @@ def values_of_text(
     text: str, start: Position, reading: JsonReading = PLAIN
 ) -> Iterator[tuple[Position, Any]]:
     """Yields the values that follow each other in a text, or raises FILE_UNREADABLE."""
-    position, counted, index = start, 0, 0
+    position = start
+    counted = 0
+    index = 0
     while (blanks := _BLANKS.match(text, index)) and (index := blanks.end()) < len(text):
         position = position._replace(line=position.line + text.count("\n", counted, index))
         counted = index

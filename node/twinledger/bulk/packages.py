@@ -111,7 +111,7 @@ def _pieces(stream: IO[bytes], name: str) -> Iterator[bytes]:
 
 def is_compressed(start: bytes) -> bool:
     """Returns whether a file begins like gzip, bzip2 or xz."""
-    return any(re.match(each, start) for each in _COMPRESSIONS)
+    return any(re.match(compression, start) for compression in _COMPRESSIONS)
 
 
 def is_tar(path: Path, name: str) -> bool:
@@ -188,7 +188,8 @@ def files_in(
     Raises:
         LedgerError: FILE_TOO_LARGE or FILE_UNREADABLE.
     """
-    files, total = [], 0
+    files = []
+    total = 0
     with _members(path, name) as streams:
         for member, stream in streams:
             if stream and is_wanted(member):

@@ -46,7 +46,10 @@ class Properties:
         self.values: dict[str, Any] = {}
         self.units: dict[str, Units] = {}
         self.records: list[Refusal | ShortName] = []
-        self._position, self._twin, self._losses, self._limits = position, twin, losses, limits
+        self._position = position
+        self._twin = twin
+        self._losses = losses
+        self._limits = limits
 
     def put(self, keys: tuple[str, ...], value: Any, units: Units = "") -> None:
         """Adds a value. Each key is one segment of its path, even if it has a slash."""
@@ -113,7 +116,8 @@ class Properties:
 
 @lru_cache(maxsize=4096)
 def _path(keys: Sequence[str]) -> tuple[str, list[ShortName]]:
-    segments, shortened = [], []
+    segments = []
+    shortened = []
     for key in keys:
         try:
             segments.append(escape_segment(key))

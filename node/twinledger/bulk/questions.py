@@ -64,10 +64,10 @@ class FileAnswer(NamedTuple):
 def together(*answers: FileAnswer) -> FileAnswer:
     """Combines several answers into one. At most one of them has a blank."""
     options: dict[str, Any] = {}
-    for each in answers:
-        options = each.added_to(options)
-    label = "; ".join(each.label for each in answers)
-    return FileAnswer(label, options, "".join(each.blank for each in answers))
+    for answer in answers:
+        options = answer.added_to(options)
+    label = "; ".join(file_answer.label for file_answer in answers)
+    return FileAnswer(label, options, "".join(file_answer.blank for file_answer in answers))
 
 
 def _values(value: object) -> Sequence[object]:
@@ -103,7 +103,7 @@ class FileQuestion(NamedTuple):
         """Returns a question about a file and a line, which the options of its answers decide."""
         file, line = position
         text = ": ".join(filter(None, (f"line {line}" if line else "", problem, advice)))
-        options = dict.fromkeys(key for each in answers for key in each.options)
+        options = dict.fromkeys(key for answer in answers for key in answer.options)
         return cls(file, text, tuple(options), tuple(answers), line, advice)
 
     @property
@@ -114,11 +114,11 @@ class FileQuestion(NamedTuple):
     @property
     def form(self) -> str:
         """A text that is the same for questions that have the same answers to choose from."""
-        return repr([each.options for each in self.answers] or self.text)
+        return repr([answer.options for answer in self.answers] or self.text)
 
     def depends_on(self, answers: Iterable[FileAnswer]) -> bool:
         """Returns whether the answers to other questions may have decided or changed this one."""
-        return any((each.options.keys() - ADDED_UP) & {*self.options} for each in answers)
+        return any((answer.options.keys() - ADDED_UP) & {*self.options} for answer in answers)
 
     def to_json(self) -> Any:
         """Returns its JSON form."""
@@ -146,9 +146,11 @@ class FirstRows(NamedTuple):
 
     def columns_in(self, questions: Iterable[FileQuestion]) -> list[int]:
         """Returns the indexes of the columns that the answers to some questions name."""
-        options = (it for each in questions for a in each.answers for it in a.options.values())
-        texts = (it for each in options for it in _values(each) if isinstance(it, str))
-        named = {it for each in texts for it in (each, each.rpartition("=")[0]) if it}
+        options = (
+            it for question in questions for a in question.answers for it in a.options.values()
+        )
+        texts = (value for option in options for value in _values(option) if isinstance(value, str))
+        named = {it for text in texts for it in (text, text.rpartition("=")[0]) if it}
         return [index for index, name in enumerate(self.header) if {name, str(index + 1)} & named]
 
 
@@ -172,7 +174,7 @@ class Inquiry(NamedTuple):
     @property
     def form(self) -> str:
         """A text that is the same for sources that have the same answers to choose from."""
-        return repr([each.form for each in self.questions])
+        return repr([question.form for question in self.questions])
 
 
 class FileAmbiguous(LedgerError):  # noqa: N818 - named like its code
@@ -191,12 +193,12 @@ def ambiguity(questions: Sequence[FileQuestion]) -> FileAmbiguous:
     """Returns the error that states some questions."""
     named = questions[: 1 + _NAMED_MAX]
     lines = [
-        each.text if index and each.file == named[index - 1].file else str(each)
-        for index, each in enumerate(named)
+        question.text if index and question.file == named[index - 1].file else str(question)
+        for index, question in enumerate(named)
     ]
     if more := len(questions) - len(named):
         lines[-1] += f". There are {more:,} more like these"
-    options = sorted({option for each in questions for option in each.options})
+    options = sorted({option for question in questions for option in question.options})
     fields = {"problem": "\n".join(lines), "options": " ".join(options)}
     error = FileAmbiguous(Code.FILE_AMBIGUOUS, ". Also, ".join(lines), fields=fields)
     error.questions = tuple(questions)
@@ -215,19 +217,24 @@ def questions_of(error: LedgerError) -> list[FileQuestion]:
 def _joined(questions: Sequence[FileQuestion]) -> Iterator[FileQuestion]:
     """Makes one question of many that ask the same about different columns."""
     kinds = defaultdict[object, list[FileQuestion]](list)
-    for index, each in enumerate(questions):
+    for index, question in enumerate(questions):
         form = [
-            (it.is_safe, [key if key in ADDED_UP else (key, v) for key, v in it.options.items()])
-            for it in each.answers
+            (
+                answer.is_safe,
+                [key if key in ADDED_UP else (key, v) for key, v in answer.options.items()],
+            )
+            for answer in question.answers
         ]
-        can_join = form and not any(it.blank for it in each.answers)
-        kinds[(each.file, repr(form)) if can_join else index].append(each)
+        can_join = form and not any(answer.blank for answer in question.answers)
+        kinds[(question.file, repr(form)) if can_join else index].append(question)
     for first, *others in kinds.values():
         if len(others) < _ALIKE_MAX:
             yield from (first, *others)
             continue
         answers = []
-        for alike in zip(*(each.answers for each in (first, *others)), strict=True):
+        for alike in zip(
+            *(file_question.answers for file_question in (first, *others)), strict=True
+        ):
             options = dict(alike[0].options)
             for key in ADDED_UP.intersection(options):
                 options[key] = options[key] and [

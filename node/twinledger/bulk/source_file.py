@@ -78,7 +78,8 @@ class SourceFile:
         Raises:
             LedgerError: FILE_UNREADABLE or FILE_TOO_LARGE.
         """
-        parsed, self._parsed = self._parsed, []
+        parsed = self._parsed
+        self._parsed = []
         for name in ("first_value", "first_entry"):  # a document may fill much of the memory
             vars(self).pop(name, None)
         if reading is not PLAIN:
@@ -121,7 +122,8 @@ def _entries(
     page: dict[str, Any] = {}
     for position, value in values:
         if isinstance(value, dict) and (key := _page_key(value)):
-            page, items = value, value[key]
+            page = value
+            items = value[key]
         elif isinstance(value, list):
             items = value
         else:

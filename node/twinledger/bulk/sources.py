@@ -144,7 +144,7 @@ def _read_members(path: Path, name: str, mapping: TableMapping) -> Iterator[Reco
 
 
 def _ontology(name: str, documents: Iterable[tuple[str, bytes]], others: int) -> Iterator[Record]:
-    records = [ModelDocument(*each) for each in documents]
+    records = [ModelDocument(*document) for document in documents]
     yield Note(f"{name}: DTDL files ({len(records):,}); its other files are not read")
     yield from records
     if others:
@@ -160,7 +160,7 @@ def _check_axes(frame: Any) -> None:
         )
         raise LedgerError(Code.FILE_AMBIGUOUS, detail)
     levels = getattr(frame.index, "levels", [frame.index])
-    if any(str(each.dtype).startswith("period") for each in levels):
+    if any(str(level.dtype).startswith("period") for level in levels):
         detail = (
             "the index has periods, and a sample has one time: choose their start or end with"
             " to_timestamp(how=...)"

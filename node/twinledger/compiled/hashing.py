@@ -19,7 +19,8 @@ def through_hashlib(first: bytes, second: bytes, third: bytes = b"") -> bytes:
 
 def fastest_sha256() -> Callable[..., bytes]:
     """Returns `through_hashlib`, or a faster function with the same results."""
-    entry, path = sys.modules.get(ENTRY), getattr(sys.modules.get("_hashlib"), "__file__", None)
+    entry = sys.modules.get(ENTRY)
+    path = getattr(sys.modules.get("_hashlib"), "__file__", None)
     if entry is not None and path is not None:
         direct: Callable[..., bytes] | None = entry.find_sha256(os.fsencode(path))
         with suppress(MemoryError):  # this OpenSSL refuses direct calls

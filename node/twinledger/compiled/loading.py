@@ -69,7 +69,7 @@ class _Importer:
 
         It may have imported other compiled modules, which happens without this loader.
         """
-        for name in [each for each in MODULES if each in sys.modules]:
+        for name in [module for module in MODULES if module in sys.modules]:
             members = list(vars(sys.modules[name]).values())
             if self._searched.get(name) == len(members):
                 continue
@@ -81,7 +81,7 @@ class _Importer:
 
 
 def _reduce(record: Any) -> tuple[Any, ...]:
-    fields = {each.name: getattr(record, each.name) for each in dataclasses.fields(record)}
+    fields = {field.name: getattr(record, field.name) for field in dataclasses.fields(record)}
     return _construct, (type(record), fields)
 
 

@@ -76,8 +76,8 @@ class Ending:
     @property
     def failures(self) -> list[str]:
         """A phrase for each figure that is not what it must be."""
-        wrong = (each for each in self.figures if not each.holds)
-        return [f"{each.name}: {each.value} instead of {each.expected}" for each in wrong]
+        wrong = (figure for figure in self.figures if not figure.holds)
+        return [f"{figure.name}: {figure.value} instead of {figure.expected}" for figure in wrong]
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,8 +125,10 @@ class MirrorClient:
         """
         headers = MirrorProcess(self.layout.path).headers()
         if identity is not None:
-            layout, now_us = self.layout, time.time_ns() // 1000
-            key, node = layout.identity(identity), layout.node_of(layout.default_member).name
+            layout = self.layout
+            now_us = time.time_ns() // 1000
+            key = layout.identity(identity)
+            node = layout.node_of(layout.default_member).name
             token = bearer_token(key, layout.chain_id, node, MIRROR_METHOD, now_us)
             headers["Authorization"] = f"Bearer {token}"
         return await asyncio.to_thread(self._get, path, headers)
@@ -294,10 +296,10 @@ class Stage:
     def _announce(self, arguments: Sequence[object]) -> list[str]:
         """Prints a command and returns its arguments, with paths relative to `folder`."""
         words = [
-            os.path.relpath(self.folder / each, self.folder)
-            if isinstance(each, Path)
-            else str(each)
-            for each in arguments
+            os.path.relpath(self.folder / argument, self.folder)
+            if isinstance(argument, Path)
+            else str(argument)
+            for argument in arguments
         ]
         line = Text(f"  $ {shlex.join([PROGRAM, *words])}", style="dim")
         self._console.print(line, soft_wrap=True)

@@ -104,11 +104,16 @@ class BindingRule:
 
 def of_twin(view: View, twin_id: str) -> list[BindingRule]:
     """Returns the rules that bind a twin, in the order in which they run; or TWIN_NOT_FOUND."""
-    twin, definition_of = view.twin(twin_id), rules.definitions(view)
-    followed, result = binding.load_followed(view.state, twin_id), []
+    twin = view.twin(twin_id)
+    definition_of = rules.definitions(view)
+    followed = binding.load_followed(view.state, twin_id)
+    result = []
     for version in rules.binding(view, twin_id):
-        definition, is_followed = definition_of(version.id), version.id in followed
-        is_hidden, pending, fan_out = False, None, None
+        definition = definition_of(version.id)
+        is_followed = version.id in followed
+        is_hidden = False
+        pending = None
+        fan_out = None
         if (second := definition.second) and second.duration_us:
             is_hidden = not _reads_inputs(view, twin_id, version)
             if not is_hidden:

@@ -47,7 +47,8 @@ class LedgerClock:
         """Returns the time, in microseconds since 1970."""
         if self._monotonic_us() - self._read_at_us >= _READ_EVERY_US:
             self._read()
-        reached_us, own_us = self._reached_us(), self._own_us()
+        reached_us = self._reached_us()
+        own_us = self._own_us()
         return own_us if reached_us <= own_us <= reached_us + _LEAD_US_MAX else reached_us
 
     @property

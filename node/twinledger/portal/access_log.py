@@ -159,7 +159,8 @@ class AccessLog(logging.Handler):
             self._signatures = _File(beside, "a", FILE_BYTES_MAX, OLD_FILES_MAX, delay=True)
         super().__init__()
         self._waiting: deque[tuple[float, str, dict[str, object]]] = deque()
-        self._has_work, self._is_ending = threading.Event(), threading.Event()
+        self._has_work = threading.Event()
+        self._is_ending = threading.Event()
         self._thread = threading.Thread(target=self._keep_writing, name="access log", daemon=True)
         self._overflowed = self._unwritten = self._announced = 0
         self._reason = ""
@@ -210,7 +211,8 @@ class AccessLog(logging.Handler):
             entries = [self._waiting.popleft() for _ in range(len(self._waiting))]
             if not entries:
                 continue
-            lines, lost = [_line(*entry) for entry in entries], self.lost
+            lines = [_line(*entry) for entry in entries]
+            lost = self.lost
             signed = [
                 line for line, entry in zip(lines, entries, strict=True) if entry[1] == SIGNED
             ]

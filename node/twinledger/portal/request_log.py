@@ -67,7 +67,8 @@ class RequestLog:
                 self._log(scope, {})
 
     def _log(self, scope: Scope, start: Message) -> None:
-        notes, principal = dict(access_log.notes_in(scope)), principal_in(scope)
+        notes = dict(access_log.notes_in(scope))
+        principal = principal_in(scope)
         is_closed = start.get("type") == "websocket.close"
         status = HTTPStatus.FORBIDDEN.value if is_closed else start.get("status")
         is_error = (status or 0) >= HTTPStatus.BAD_REQUEST

@@ -100,7 +100,8 @@ def answer(connection: Connection, path: str) -> Answer:
         raise LedgerError(Code.MIRROR_NOT_READY, "it has no signed checkpoint yet")
     if path == CHECKPOINT:
         return Answer(checkpoint, "text/plain; charset=utf-8", immutable=False)
-    tile, size = Tile.parse(path), head_of(checkpoint).size
+    tile = Tile.parse(path)
+    size = head_of(checkpoint).size
     if tile is None:
         raise LedgerError(Code.TILE_NOT_FOUND, "the path names no tile")
     if not tile.within(size):

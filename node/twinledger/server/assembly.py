@@ -275,7 +275,9 @@ class Components:
         )
 
     def _build_heads(self, keeper: HeadKeeper) -> Heads:
-        resources, stores, threads = self._resources, self._resources.stores, self.threads
+        resources = self._resources
+        stores = self._resources.stores
+        threads = self.threads
         transport = self.replica.transport
         queries = HeadQueries(transport, resources.hello, keeper.own.origin, threads.certificates)
         heads = Heads(
@@ -360,7 +362,9 @@ class Components:
         )
 
     def _build_monitors(self) -> Monitors:
-        resources, folder, replica = self._resources, self._resources.folder, self.replica
+        resources = self._resources
+        folder = self._resources.folder
+        replica = self.replica
         within_s = resources.configuration.consensus.order_within_s
         return Monitors(
             disk=DiskWatch(folder.disk, replica),
@@ -406,7 +410,8 @@ class Components:
 
     def _build_snapshot_taker(self) -> SnapshotTaker:
         threads, folder = self.threads, self._resources.folder
-        settings, newest = self._resources.configuration.storage, folder.snapshots.newest()
+        settings = self._resources.configuration.storage
+        newest = folder.snapshots.newest()
         return SnapshotTaker(
             stores=self._resources.stores,
             folder=folder.snapshots,
@@ -448,7 +453,8 @@ def _build_raft(resources: Resources) -> Raft:
     """Returns the consensus core, at the position that the stores have reached."""
     timing, log = resources.configuration.consensus, resources.stores.log
     applied = resources.stores.chain.applied_height or 0
-    randomness, recovery = random.SystemRandom(), resources.recovery
+    randomness = random.SystemRandom()
+    recovery = resources.recovery
     if recovery:
         initial_voters = tuple(node.node_id for _, node in opened_nodes(recovery))
     else:

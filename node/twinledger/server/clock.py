@@ -69,7 +69,9 @@ class _PeerClock:
 
     @property
     def best(self) -> _Measurement | None:
-        return min(self.measurements, key=lambda each: each.round_trip_us, default=None)
+        return min(
+            self.measurements, key=lambda measurement: measurement.round_trip_us, default=None
+        )
 
     def measure(self, signal: ClockSignal, timer_us: int) -> None:
         """Records a signal that has just arrived and that echoes one of this node's."""
@@ -134,7 +136,7 @@ class Clock:
         low, high = self._middle(own)
         ahead_us = max(low, self._median(own) - _YIELDS_US_MAX)
         clocks = [self._others[node] for node in others if node in self._others]
-        accepting = sum(ahead_us - min(max(each, low), high) <= lead_us for each in clocks)
+        accepting = sum(ahead_us - min(max(clock, low), high) <= lead_us for clock in clocks)
         return timer_us + ahead_us + self.skipped_us if accepting >= needed else None
 
     def _median(self, own: int) -> int:
@@ -172,7 +174,8 @@ class Clock:
     def is_confirmed(self) -> bool:
         """Returns whether most clocks are close to the agreed time."""
         own = self.machine_us() - self.timer_us()
-        every, now = (own, *self._others.values()), self._median(own)
+        every = (own, *self._others.values())
+        now = self._median(own)
         return 2 * sum(abs(each - now) <= WRONG_US for each in every) > len(every) > 1
 
     def signal(self, node: NodeId) -> ClockSignal:
@@ -187,8 +190,10 @@ class Clock:
 
     def received(self, node: NodeId, signal: ClockSignal) -> bool:
         """Records a node's signal. Returns whether it is the first, which is answered at once."""
-        timer_us, peer = self.timer_us(), self._peers.setdefault(node, _PeerClock())
-        first, peer.newest = peer.newest is None, (signal.timer_us, timer_us)
+        timer_us = self.timer_us()
+        peer = self._peers.setdefault(node, _PeerClock())
+        first = peer.newest is None
+        peer.newest = (signal.timer_us, timer_us)
         if signal.HasField("echoed_us"):
             peer.measure(signal, timer_us)
             self._count()

@@ -256,7 +256,8 @@ def _require_nothing_left_behind(configuration: Configuration, path: Path) -> No
     folder = path.resolve().parent
     for table, key in _WRITTEN:
         relative = getattr(getattr(configuration, table), key)
-        old, new = folder / relative, folder / configuration.node.state_dir / relative
+        old = folder / relative
+        new = folder / configuration.node.state_dir / relative
         if os.path.lexists(old) and os.path.realpath(old) != os.path.realpath(new):
             advice = f"move {old} there"
             if os.path.lexists(new):
@@ -283,7 +284,8 @@ def _require_content_apart(configuration: Configuration, path: Path) -> None:
 
 
 def _with_absolute_paths(configuration: Configuration, folder: Path) -> Configuration:
-    sections, state = {}, folder / configuration.node.state_dir
+    sections = {}
+    state = folder / configuration.node.state_dir
     for name, section in configuration:
         paths = {
             key: (state if (name, key) in _WRITTEN else folder) / value

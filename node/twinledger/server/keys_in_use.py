@@ -47,12 +47,14 @@ class HeldTransports:
         try:
             stats = [(path, path.stat()) for path in transport_files(self._folder)]
         except OSError as error:
-            reported, self._read = self._read == [], []
+            reported = self._read == []
+            self._read = []
             if reported:
                 return self.held
             raise unusable(self._folder, error.strerror or str(error)) from error
         files = [(path, stat.st_size, stat.st_ctime_ns) for path, stat in stats]
-        unchanged, self._read = files == self._read, files
+        unchanged = files == self._read
+        self._read = files
         if unchanged or public_transports(self._folder) == [e.certificate for e in self.held]:
             return self.held
         return read_transports(self._folder, self._ask)

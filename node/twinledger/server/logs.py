@@ -42,8 +42,10 @@ class JsonFormatter(logging.Formatter):
 def hide_error_texts(record: logging.LogRecord) -> bool:
     """Leaves only the types and frames of a record's exceptions, whose texts can quote a value."""
     if isinstance(record.msg, BaseException):
-        record.msg, record.args = type(record.msg).__name__, ()
-    error, chain = record.exc_info[1] if record.exc_info else None, list[BaseException]()
+        record.msg = type(record.msg).__name__
+        record.args = ()
+    error = record.exc_info[1] if record.exc_info else None
+    chain = list[BaseException]()
     while error is not None and error not in chain:
         chain.append(error)
         first = error.exceptions[0] if isinstance(error, BaseExceptionGroup) else None

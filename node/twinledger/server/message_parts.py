@@ -33,7 +33,7 @@ class Shape:
     @classmethod
     def of(cls, kind: Descriptor) -> "Shape":
         """Returns the shape of a message type, which must not contain itself."""
-        messages = ((each.number, each.message_type) for each in kind.fields)
+        messages = ((field.number, field.message_type) for field in kind.fields)
         return cls({number: cls.of(each) for number, each in messages if each is not None})
 
 

@@ -67,7 +67,8 @@ def require_data(settings: Configuration) -> None:
 
 
 def _replacement(old: str, genesis: Path, devnet: Path | None) -> list[str]:
-    member, suffix = names.owner_of(old), old.rpartition("-")[2]
+    member = names.owner_of(old)
+    suffix = old.rpartition("-")[2]
     new = f"{member}-{int(suffix) + 1}" if suffix.isdecimal() else f"{old}2"
     folder = devnet / "nodes" / new if devnet else Path(new)
     join, peers, config = (folder / name for name in ("join.json", "peers.toml", "node.toml"))
@@ -92,7 +93,8 @@ def commands_to_initialise(config: Path) -> str:
 
     A node that ever ran must not get an empty data folder: it has forgotten what it signed.
     """
-    folder, join = config.parent, config.with_name("join.json")
+    folder = config.parent
+    join = config.with_name("join.json")
     try:
         if any(map(paths.exists, (config, folder / "data", folder / ADMIN_PROFILE))):
             return ""

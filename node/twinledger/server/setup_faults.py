@@ -21,7 +21,8 @@ def loopback_warnings(resources: Resources, ports: Iterable[Port]) -> list[str]:
 
     A loopback address that the settings spell out is meant, for a proxy or a tunnel.
     """
-    listen, warnings = resources.configuration.listen, []
+    listen = resources.configuration.listen
+    warnings = []
     for port in ports:
         setting, address = ("peer", listen.peer) if port.for_nodes else ("client", listen.client)
         host, number = host_and_port(address)
@@ -47,7 +48,7 @@ def content_warnings(configuration: Configuration) -> list[str]:
 
 def is_writable(folder: Path) -> bool:
     """Returns whether this process can write into a folder, after creating it if it is absent."""
-    existing = next(each for each in (folder, *folder.parents) if os.path.lexists(each))
+    existing = next(path for path in (folder, *folder.parents) if os.path.lexists(path))
     return os.path.isdir(existing) and os.access(existing, os.W_OK | os.X_OK)  # noqa: PTH112 - never raises
 
 

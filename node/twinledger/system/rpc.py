@@ -132,7 +132,8 @@ class FinalStatus:
     def _note(self, call: grpc.aio.Call) -> None:
         if self._error is not None:  # some releases of grpcio call it again, with its own error
             return
-        code, details = _immediate_result(call.code()), _immediate_result(call.details())
+        code = _immediate_result(call.code())
+        details = _immediate_result(call.details())
         trailer = _immediate_result(call.trailing_metadata())
         self._error = grpc.aio.AioRpcError(code, grpc.aio.Metadata(), trailer, details, None)
 

@@ -159,7 +159,8 @@ class TestLedger:
     @checked
     def profile_file(self, name: str | None = None) -> Path:
         """Returns a profile for `connect` or the command line, which names an identity's key."""
-        key, node = self.key_file(name), f"{self.identity(name).member}-1"
+        key = self.key_file(name)
+        node = f"{self.identity(name).member}-1"
         path = key.with_suffix(".toml")
         with self._lock:
             if not path.exists():

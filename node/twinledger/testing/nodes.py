@@ -80,8 +80,8 @@ class Nodes:
         # The last node's threads serve as the loop's own, so it must be the first to close.
         async with AsyncExitStack() as stack:
             stack.push_async_callback(await_calls)
-            for each in configurations:
-                self._nodes.append(await stack.enter_async_context(started_node(each)))
+            for configuration in configurations:
+                self._nodes.append(await stack.enter_async_context(started_node(configuration)))
             # Cancelled instead of stopped, because a stopping leader would seek a successor.
             never = asyncio.Event()
             self._tasks = [asyncio.create_task(node.run_until(never)) for node in self._nodes]
@@ -95,14 +95,14 @@ class Nodes:
     async def _elect(self) -> None:
         """Makes the first node the leader, without waiting for its election timeout."""
         replicas = [node.components.replica for node in self._nodes]
-        peers = [peer for each in replicas for peer in each.transport.peers.values()]
+        peers = [peer for replica in replicas for peer in replica.transport.peers.values()]
         await self._until(lambda: all(peer.connected for peer in peers), "connect")
         first = replicas[0]
         role = first.core.role
         while not first.leads and first.core.role is role:
             first.core.tick()
         first.advance()
-        await self._until(lambda: all(each.leadership for each in replicas), "elect a leader")
+        await self._until(lambda: all(replica.leadership for replica in replicas), "elect a leader")
 
     async def skip_to(self, time_us: int) -> None:
         """Sets all clocks forward to a time, once no transaction waits that could expire."""
@@ -114,8 +114,8 @@ class Nodes:
     def _is_idle(self) -> bool:
         """Returns whether no node has a transaction, or could take a block for a late one."""
         members = [node.components for node in self._nodes if node.resources.records.own]
-        ends = {each.replica.core.last_index for each in members}
-        return len(ends) == 1 and not any(each.pool for each in members)
+        ends = {components.replica.core.last_index for components in members}
+        return len(ends) == 1 and not any(components.pool for components in members)
 
     async def _until(self, condition: Callable[[], bool], goal: str) -> None:
         ends_s = time.monotonic() + TIMEOUT_SECONDS

@@ -59,7 +59,9 @@ class Advance:
         self._pass_time()
 
     def _pass_time(self) -> None:
-        schedule, stops, now_us = self._schedule, 0, self._look(everywhere=True)
+        schedule = self._schedule
+        stops = 0
+        now_us = self._look(everywhere=True)
         while stops <= STOPS_MAX:
             end_us = self._ahead.end_us
             if batch := schedule.next_batch(self._batch_max, now_us):
@@ -70,7 +72,8 @@ class Advance:
                 if wake_us is None or wake_us > end_us:
                     return
                 self._skip_to(min(wake_us + _TOGETHER_US, end_us))
-            stops, now_us = stops + 1, self._look()
+            stops = stops + 1
+            now_us = self._look()
         detail = (
             f"rules need a look at more than {STOPS_MAX:,} moments, lately {self._lately};"
             " advance the test ledger by less"
@@ -81,10 +84,11 @@ class Advance:
         """Renews the outlooks that new blocks or the time may have changed; returns that time."""
         schedule, ahead = self._schedule, self._ahead
         with self._nodes.snapshot() as state:
-            height, agreed = state.applied_height or 0, load_consortium(state)
+            height = state.applied_height or 0
+            agreed = load_consortium(state)
             now_us = max(self._nodes.now_us, state.header(height).time_us)
             ahead.end_us = max(ahead.end_us, now_us)  # the clock also runs by itself
-            schedule.members = [each.name for each in agreed.members]
+            schedule.members = [member.name for member in agreed.members]
             outlooks = Outlooks(state, agreed, height, now_us, ahead.next_change_us)
             stale = _all_twins(state) if everywhere else self._changed(state)
             for entry in schedule.woken(height, now_us):
@@ -101,14 +105,17 @@ class Advance:
         """Returns the twins that have changed since the last look, or read one that has."""
         heights = range(self._height + 1, (state.applied_height or 0) + 1)
         receipts = (Receipt.decode(raw) for height in heights for raw in state.receipts(height))
-        changed = {event.subject for each in receipts for event in each.events if event.version}
+        changed = {
+            event.subject for receipt in receipts for event in receipt.events if event.version
+        }
         readers = (entry for each in changed for entry in self._schedule.pop_readers(each))
-        return changed | {each.twin_id for each in readers}
+        return changed | {reader.twin_id for reader in readers}
 
     def _trigger(self, batch: Sequence[Entry]) -> None:
-        nodes, first = self._nodes, batch[0]
+        nodes = self._nodes
+        first = batch[0]
         try:
-            self._submit([trigger_rule(each.outlook.rule, each.twin_id) for each in batch])
+            self._submit([trigger_rule(entry.outlook.rule, entry.twin_id) for entry in batch])
         except Rejected as error:
             if error.code is not Code.RULE_NOT_DUE and len(batch) == 1:
                 error.add_note(

@@ -22,7 +22,8 @@ def fits(core: Core, size: int) -> bool:
 
 def count_uncommitted(core: Core) -> None:
     """Counts the uncommitted entries that an earlier leader left in our log."""
-    low, high = Index(core.log.commit + 1), Index(core.log.last_index + 1)
+    low = Index(core.log.commit + 1)
+    high = Index(core.log.last_index + 1)
     while low < high:
         page = core.log.entries(low, high, core.settings.max_append_bytes)
         core.uncommitted.extend((entry.index, entry.size) for entry in page)

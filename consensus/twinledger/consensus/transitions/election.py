@@ -165,7 +165,8 @@ def on_vote_request(core: Core, request: VoteRequest) -> None:
     The leader we follow is already elected. It asks again only to get votes that can be verified
     with the current keys.
     """
-    follows, proof = core.leader == request.sender, request.proof
+    follows = core.leader == request.sender
+    proof = request.proof
     if not follows and (proof is None or not _allows_campaign(core, proof, request)):
         core.drop_unproven(Reason.UNPROVEN_TERM, request.sender)
         return

@@ -43,7 +43,8 @@ from twinledger.consensus.types import (
 
 def read_from_log(core: Core) -> None:
     """Adopts, at start, the configurations that the log holds above the applied index."""
-    low, high = Index(core.log.applied + 1), Index(core.log.last_index + 1)
+    low = Index(core.log.applied + 1)
+    high = Index(core.log.last_index + 1)
     while low < high:
         page = core.log.entries(low, high, core.settings.max_append_bytes)
         for entry in page:

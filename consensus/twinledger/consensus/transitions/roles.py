@@ -28,7 +28,9 @@ _MAX_IN_A_ROW: Final = 8
 def enter_term(core: Core, proof: QuorumProof) -> None:
     """Enters a higher term that a quorum agreed to, without a vote or a leader yet."""
     invariant(proof.term > core.term, "a term must never go back")
-    core.term, core.vote, core.proof = proof.term, None, proof
+    core.term = proof.term
+    core.vote = None
+    core.proof = proof
     core.unsaved = True
     core.refused_leader = None
     _start_backoff(core, proof.candidate)
@@ -104,7 +106,9 @@ def _start_backoff(core: Core, candidate: NodeId) -> None:
     in_a_row = 1 if last is None else min(last.in_a_row + (last.term < core.term), _MAX_IN_A_ROW)
     wait_ticks = min(core.election_ticks << in_a_row, _longest_wait(core))
     core.candidacies = {
-        node: each for node, each in core.candidacies.items() if core.configuration.is_voter(node)
+        node: candidacy
+        for node, candidacy in core.candidacies.items()
+        if core.configuration.is_voter(node)
     }
     core.candidacies[candidate] = Candidacy(core.term, in_a_row, core.now, wait_ticks)
 

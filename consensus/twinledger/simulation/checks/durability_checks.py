@@ -79,7 +79,8 @@ class DurabilityChecker:
 
     def _acknowledgement(self, message: AppendAccepted) -> None:
         self._check_not_lost(message.sender)
-        journal, index = self._processes[message.sender].disk.journal, message.index
+        journal = self._processes[message.sender].disk.journal
+        index = message.index
         if index > journal.last_index():
             raise InvariantBroken(
                 "acknowledgement durability", f"{message.sender} accepts {index}, not durable"

@@ -248,24 +248,29 @@ class Liar:
     # Lies, one for each class of message.
 
     def _campaign_request(self, node: NodeId, term: Term) -> PreVoteRequest:
-        proof = next((each for each in self._proofs if each.term == term - 1), None)
+        proof = next(
+            (quorum_proof for quorum_proof in self._proofs if quorum_proof.term == term - 1), None
+        )
         return PreVoteRequest(
             self.node, node, term, *self._log_end(term), proof, self._any_transfer_signature()
         )
 
     def _pre_vote_request(self, node: NodeId) -> Message:
-        term, proof = self._any_term(), self._any_proof()
+        term = self._any_term()
+        proof = self._any_proof()
         return PreVoteRequest(
             self.node, node, term, *self._any_log_end(term), proof, self._any_transfer_signature()
         )
 
     def _pre_vote_response(self, node: NodeId) -> Message:
-        term, granted = self._near_term(), happens(self._random, 0.5)
+        term = self._near_term()
+        granted = happens(self._random, 0.5)
         signature = self._sign(Statement.PRE_VOTE, term, node)
         return PreVoteResponse(self.node, node, term, granted, self._maybe_broken(signature))
 
     def _vote_request(self, node: NodeId) -> Message:
-        term, proof = self._any_term(), self._any_proof()
+        term = self._any_term()
+        proof = self._any_proof()
         if proof is not None and happens(self._random, 0.5):
             term = proof.term
         return VoteRequest(self.node, node, term, *self._any_log_end(term), proof)
@@ -282,10 +287,13 @@ class Liar:
         mine = self._unwinnable_term()
         if happens(self._random, 0.3):
             index = min(self._any_index(), Index(MAX_NUMBER))
-            term, content = self._near_term(), self._random_hash()
-        previous, entries = (index, term, content), list[Entry]()
+            term = self._near_term()
+            content = self._random_hash()
+        previous = (index, term, content)
+        entries = list[Entry]()
         for _ in range(self._random.randint(0, 3)):
-            index, term = Index(index + 1), max(term, mine)
+            index = Index(index + 1)
+            term = max(term, mine)
             entries.append(make_entry(content, index, term, *self._any_payload()))
             content = entries[-1].hash
         return Append(self.node, node, mine, *previous, tuple(entries), self._any_index())
@@ -326,7 +334,8 @@ class Liar:
         return ReadRequest(self.node, node, self._near_term(), self._random.randbytes(13))
 
     def _read_response(self, node: NodeId) -> Message:
-        context, index = self._random.randbytes(13), self._any_index()
+        context = self._random.randbytes(13)
+        index = self._any_index()
         return ReadResponse(self.node, node, self._unwinnable_term(), context, index)
 
     # Lies of the level VOTES only.

@@ -64,7 +64,7 @@ class MembershipWorkload:
 
     def _change(self, agreed: NodeSet) -> NodeSet | None:
         """Returns a set with some nodes added and some removed, or None if it is unchanged."""
-        fresh = [one.number for one in self._processes if one.number not in self._named]
+        fresh = [process.number for process in self._processes if process.number not in self._named]
         joining = set(self._random.sample(fresh, min(len(fresh), self._random.randint(0, 2))))
         room = len(agreed.voters) + len(joining) - _FEWEST_VOTERS
         count = min(max(room, 0), self._random.randint(0, 2), len(agreed.voters) - 1)
@@ -184,7 +184,8 @@ class Nemesis:
         self._lifecycle.replica.jump(self._anyone(), ticks)
 
     def _transfer(self) -> None:
-        process, target = self._leader(), self._anyone()
+        process = self._leader()
+        target = self._anyone()
         raft = process.raft
         if raft is None or process.paused:
             return
@@ -218,7 +219,8 @@ class Nemesis:
 
     def _disconnect(self) -> None:
         """Breaks a connection between two working nodes, often one from the leader."""
-        process, peer = self._anyone(), self._random.choice((self._leader(), self._anyone()))
+        process = self._anyone()
+        peer = self._random.choice((self._leader(), self._anyone()))
         self._faults["hang-up"] += 1
         self._lifecycle.replica.disconnected(process, peer.id)
 
@@ -251,7 +253,7 @@ class Nemesis:
 
     def _clog(self) -> None:
         nodes = list(self._processes)
-        links = [(one, other) for one in nodes for other in nodes if one != other]
+        links = [(node, other) for node in nodes for other in nodes if node != other]
         chosen = [link for link in links if happens(self._random, 0.4)]
         length = int(self._random.expovariate(1.0) * 2 * self._knobs.election_us)
         self._faults["clog"] += 1

@@ -77,7 +77,10 @@ def holes(random: Random, nodes: Nodes, leader: NodeId) -> set[Link]:
     del leader
     share = random.choice((0.2, 0.4, 0.6))
     return {
-        (one, other) for one in nodes for other in nodes if one != other and random.random() < share
+        (node, other)
+        for node in nodes
+        for other in nodes
+        if node != other and random.random() < share
     }
 
 

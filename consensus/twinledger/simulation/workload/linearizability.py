@@ -74,7 +74,8 @@ class _Search:
                 continue
             visited.add((done | 1 << position, after))
             stack.append((position, value))
-            done, value = done | 1 << position, after
+            done = done | 1 << position
+            value = after
             left -= call.returned is not None
             self._lift(position)
             candidates = self._candidates(_HEAD)
@@ -85,7 +86,8 @@ class _Search:
 
         Those are the calls invoked before any remaining call returned.
         """
-        position, horizon = self._after[_HEAD], None
+        position = self._after[_HEAD]
+        horizon = None
         while position != self._end:
             call = self._calls[position - 1]
             if horizon is not None and call.invoked > horizon:

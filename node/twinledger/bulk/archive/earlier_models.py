@@ -55,7 +55,7 @@ class ModelTimeline:
                 for number, (_, index) in enumerate(of_time):
                     if not starts or starts[-1][2] != index:
                         starts.append((time_us, number, index))
-            is_apart = len(starts) == len(by_model) and not any(it[1] for it in starts)
+            is_apart = len(starts) == len(by_model) and not any(start[1] for start in starts)
             if starts:
                 yield EarlierModels(
                     self._twin_id, series, self._models, starts, has_all_times or is_apart
@@ -65,18 +65,20 @@ class ModelTimeline:
 def _without(
     samples: Iterable[tuple[int, int]], withdrawn: Counter[tuple[int, int]]
 ) -> Iterator[tuple[int, int]]:
-    for each in samples:
-        if withdrawn.get(each):
-            withdrawn[each] -= 1
+    for sample in samples:
+        if withdrawn.get(sample):
+            withdrawn[sample] -= 1
         else:
-            yield each
+            yield sample
 
 
 def units_of(part: Part | None) -> frozenset[tuple[str, str]]:
     """Returns the unit of a series and those of all fields inside it, each with its name."""
     if part is None or part.kind != "telemetry":
         return frozenset()
-    units, seen, unread = set[tuple[str, str]](), set[int](), [("", part.content.telemetry)]
+    units = set[tuple[str, str]]()
+    seen = set[int]()
+    unread = [("", part.content.telemetry)]
     while unread:
         name, quantity = unread.pop()
         if quantity.unit:
@@ -84,6 +86,6 @@ def units_of(part: Part | None) -> frozenset[tuple[str, str]]:
         if quantity.schema.HasField("complex") and quantity.schema.complex not in seen:
             seen.add(quantity.schema.complex)
             inner = part.model.schemas[quantity.schema.complex]
-            unread += [(each.name, each.quantity) for each in inner.object.fields]
+            unread += [(field.name, field.quantity) for field in inner.object.fields]
             unread += [("", inner.map), ("", type(quantity)(schema=inner.array))]
     return frozenset(units)

@@ -170,7 +170,8 @@ class _Archive:
         """Yields the runs of samples, if there are any."""
         if member not in self.files:
             return
-        file, header = f"{self._name}/{member}", ",".join(columns)
+        file = f"{self._name}/{member}"
+        header = ",".join(columns)
         runs_of = sample_rows.runs_of
         for first, lines in self._blocks(member):
             first_line = lines[0].rstrip("\r") if first == 1 else header
@@ -186,8 +187,9 @@ class _Archive:
     def private_entry(self, position: Position, entry: Any) -> PrivateEntry:
         """Returns a private value, or a file with a copy of its bytes."""
         twin = names.twin_id(_field(entry, "twin", str))
-        path, readers = content_path(_field(entry, "path", str)), _field(entry, "readers", list)
-        if not all(type(each) is str for each in readers):
+        path = content_path(_field(entry, "path", str))
+        readers = _field(entry, "readers", list)
+        if not all(type(reader) is str for reader in readers):
             raise LedgerError(Code.FILE_UNREADABLE, "expected texts in `readers`")
         readers = read_readers(readers)
         if not is_file(path):
@@ -233,7 +235,9 @@ class _Archive:
 
     def _blocks(self, member: str) -> Iterator[tuple[int, list[str]]]:
         """Yields the lines of a file, many at a time, with the number of the first."""
-        file, count, rest = f"{self._name}/{member}", 0, b""
+        file = f"{self._name}/{member}"
+        count = 0
+        rest = b""
         with self._open(member) as stream:
             for block in iter(partial(stream.read, _BLOCK_BYTES), b""):
                 whole, newline, rest = (rest + block).rpartition(b"\n")
@@ -320,11 +324,13 @@ def _twin(position: Position, entry: Any) -> TwinEntry:
 
 
 def _right(position: Position, entry: Any) -> RightEntry:
-    twin, model = _field(entry, "twin", str, ""), _field(entry, "model", str, "")
+    twin = _field(entry, "twin", str, "")
+    model = _field(entry, "model", str, "")
     right = right_from_json(entry)
     if bool(twin) == bool(model) or (model and isinstance(right, SignOff)):
         raise LedgerError(Code.FILE_UNREADABLE, "expected `twin`, or `model` for a fleet right")
-    twin, model = twin and names.twin_id(twin), model and names.model(model)
+    twin = twin and names.twin_id(twin)
+    model = model and names.model(model)
     return RightEntry(position, twin, model, _field(entry, "owner", str), right)
 
 
@@ -336,15 +342,17 @@ def _values(entry: Any, section: str) -> Mapping[str, Any]:
 
 
 def _earlier_models(_: Position, entry: Any) -> EarlierModels:
-    models, starts = _field(entry, "models", list), _field(entry, "starts", list)
-    is_valid = all(type(each) is str for each in models) and all(
-        type(each) is list and [*map(type, each)] == [int] * 3 and 0 <= each[2] < len(models)
-        for each in starts
+    models = _field(entry, "models", list)
+    starts = _field(entry, "starts", list)
+    is_valid = all(type(model) is str for model in models) and all(
+        type(start) is list and [*map(type, start)] == [int] * 3 and 0 <= start[2] < len(models)
+        for start in starts
     )
     if not (starts and is_valid):
         detail = "expected texts in `models`, and a time, a number and a model in each of `starts`"
         raise LedgerError(Code.FILE_UNREADABLE, detail)
-    twin, series = _field(entry, "twin", str), _field(entry, "series", str)
+    twin = _field(entry, "twin", str)
+    series = _field(entry, "series", str)
     return EarlierModels(twin, series, models, [*map(tuple, starts)])
 
 

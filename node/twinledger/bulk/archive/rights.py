@@ -61,4 +61,4 @@ def right_from_json(entry: Any) -> Rule | SignOff:
 
 
 def _names(permissions: Permission) -> Iterable[str]:
-    return (name for name, each in Permission.__members__.items() if each in permissions)
+    return (name for name, member in Permission.__members__.items() if member in permissions)

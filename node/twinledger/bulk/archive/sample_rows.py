@@ -39,7 +39,7 @@ def rows_text(
     """Returns the lines of some samples. Each value is JSON, whatever its neighbours are."""
     # Of all ids and paths, only a path that begins with a minus could pass for a formula.
     name = _quoted(json.dumps(series)) if series.startswith("-") else series
-    cells = [_quoted(cell_text(each, among_numbers=True)) for each in values]
+    cells = [_quoted(cell_text(value, among_numbers=True)) for value in values]
     return "".join(
         [
             f"{time},{twin_id},{name},{cell}\n"
@@ -85,7 +85,7 @@ def runs_of(file: str, first_line: int, lines: Sequence[str]) -> Iterator[Sample
 
 def kept_runs_of(file: str, first_line: int, lines: Sequence[str]) -> Iterator[SampleRun]:
     """Does the same for lines that end with a retention."""
-    for cell, alike in groupby((it.rpartition(",") for it in lines), lambda it: it[2].strip()):
+    for cell, alike in groupby((line.rpartition(",") for line in lines), lambda it: it[2].strip()):
         try:
             days = keep_days(cell)
         except LedgerError:
@@ -117,7 +117,7 @@ def _columns(lines: Sequence[str]) -> tuple[Sequence[str], Sequence[str], list[i
 def _times_us(cells: list[str]) -> list[int]:
     by_cell, has_zone = iso_times(cells) or ({}, False)
     try:
-        return [by_cell[it] if has_zone else microseconds(read_iso(it)) for it in cells]
+        return [by_cell[cell] if has_zone else microseconds(read_iso(cell)) for cell in cells]
     except LedgerError, ValueError:
         raise ValueError("a time is written like 2026-03-01T08:00:00Z") from None
 

@@ -64,7 +64,8 @@ async def export(
     if samples is None:
         samples = destination.format == "archive"
     header = (await reads.head(None)).header
-    proven, caller = isinstance(reads, VerifiedReads), session.identity
+    proven = isinstance(reads, VerifiedReads)
+    caller = session.identity
     source = Source(
         session.chain_id,
         header.height,
@@ -87,7 +88,8 @@ async def export(
                 await work.write_histories(is_wanted=history)
                 await work.finish()
         elif destination.plugin is not None:
-            suffix, report = path.suffix.lower(), progress or (lambda *_: None)
+            suffix = path.suffix.lower()
+            report = progress or (lambda *_: None)
             document = DocumentExport(session, reads, past, writer, suffix, report)
             await destination.plugin.export(document)
     return Export(
@@ -120,18 +122,21 @@ class _Work:
     async def write_graph(self, snapshot: Snapshot, *, has_samples: bool) -> None:
         """Writes models, twins, relationships and rights. With a prefix, only the twins' models."""
         labels = set[str]()
-        writer, used, total, done = self.writer, set[str](), 0, 0
+        writer = self.writer
+        used = set[str]()
+        total = 0
+        done = 0
         async for total in snapshot.list_twins(writer.source.prefix, self.spool):
             self._report("Listing twins", total)
         writer.begin(models := await snapshot.models())
         async with aclosing(snapshot.twins(self.spool)) as twins:
-            async for each in twins:
-                if each is not None:
-                    self._add(*each)
-                    if each.twin.model.startswith(CHECKED_PREFIX):
-                        used.add(each.twin.model)
+            async for twin in twins:
+                if twin is not None:
+                    self._add(*twin)
+                    if twin.twin.model.startswith(CHECKED_PREFIX):
+                        used.add(twin.twin.model)
                     else:
-                        labels.add(each.twin.model)
+                        labels.add(twin.twin.model)
                 self._report("Reading twins", done := done + 1, total)
         writer.left_out[Omission.RULES] = await snapshot.rule_count()
         migrations = Migrations(self.session, self.reads, models, writer.source)
@@ -147,7 +152,7 @@ class _Work:
         if migrations.records:
             writer.write_earlier_models(migrations.records)
         if writer.holds_rights:
-            names = [*labels, *(each.id for each in exported)]
+            names = [*labels, *(model.id for model in exported)]
             writer.write_rights(self._fleet_rights(snapshot.fleets, names))
             rights = (right for entry in self.spool for right in entry.rights)
             await _in_thread(lambda: writer.write_rights(rights))
@@ -161,7 +166,7 @@ class _Work:
 
         With a prefix, those of other models than the exported ones concern none of its twins.
         """
-        versions = {fleet_name(each): each for each in models}
+        versions = {fleet_name(name): name for name in models}
         for owner, rules in sorted(fleets.items()):
             for rule in rules:
                 is_any_label = not (
@@ -185,19 +190,29 @@ class _Work:
         if not self.writer.admit(exported):
             return
         relationships = sorted(
-            ExportedRelationship(twin.id, it.name, it.target_id, it.properties)
-            for it in twin.relationships
+            ExportedRelationship(
+                twin.id, relationship.name, relationship.target_id, relationship.properties
+            )
+            for relationship in twin.relationships
         )
-        self.writer.has_relationship_properties |= any(it.properties for it in relationships)
+        self.writer.has_relationship_properties |= any(
+            relationship.properties for relationship in relationships
+        )
         series = [SeriesSpan(it.name, it.count, it.earliest_us, it.latest_us) for it in twin.series]
-        private = tuple([(it.name, it.encode(b"")) for it in twin.private_series])
-        paths, rights = _private_paths(twin), _rights(twin, policy) if policy else ()
+        private = tuple(
+            [
+                (private_series.name, private_series.encode(b""))
+                for private_series in twin.private_series
+            ]
+        )
+        paths = _private_paths(twin)
+        rights = _rights(twin, policy) if policy else ()
         self.spool.add(
             SpooledTwin(exported, twin.version, relationships, series, private, paths, rights)
         )
         self.content_count += len(paths)
         self.private_count += len(private)
-        self.sample_count += sum(each.samples for each in series)
+        self.sample_count += sum(span.samples for span in series)
         self.update_count += twin.version
         self.writer.left_out[Omission.COMMANDS] += len(twin.commands)
         self.writer.left_out[Omission.PARTIAL_TWINS] += twin.partial
@@ -224,13 +239,15 @@ class _Work:
 
     async def write_private_content(self, is_wanted: bool | None) -> None:
         """Writes private values and files, or counts them as left out. None refuses to write."""
-        writer, opener, done = self.writer, Opener(self.session), 0
+        writer = self.writer
+        opener = Opener(self.session)
+        done = 0
         is_read = writer.holds_private_content and is_wanted is not False
         for entry in self.spool if self.content_count else ():
             if not is_read:
                 writer.left_out.update(
-                    Omission.FILES if is_file(each.path) else Omission.PRIVATE_VALUES
-                    for each in entry.private_paths
+                    Omission.FILES if is_file(private_path.path) else Omission.PRIVATE_VALUES
+                    for private_path in entry.private_paths
                 )
             elif entry.private_paths:
                 self._report("Reading private values and files", done, self.content_count)
@@ -310,20 +327,22 @@ async def _in_thread(write: Callable[[], None]) -> None:
 def _private_paths(twin: Twin) -> tuple[PrivatePath, ...]:
     return tuple(
         PrivatePath(
-            each.path,
-            each.reference.author,
-            each.commitment,
-            each.readers,
-            frozenset(each.present_holders),
+            content.path,
+            content.reference.author,
+            content.commitment,
+            content.readers,
+            frozenset(content.present_holders),
         )
-        for each in twin.contents
-        if not each.erased
+        for content in twin.contents
+        if not content.erased
     )
 
 
 def _rights(twin: Twin, policy: TwinPolicy) -> tuple[dict[str, Any], ...]:
     rights: list[AnyRule | SignOff] = [*policy.rules, *policy.sign_offs]
-    return tuple({"twin": twin.id, "owner": policy.owner, **right_to_json(it)} for it in rights)
+    return tuple(
+        {"twin": twin.id, "owner": policy.owner, **right_to_json(right)} for right in rights
+    )
 
 
 def _policy_omissions(policy: TwinPolicy) -> Counter[Omission]:

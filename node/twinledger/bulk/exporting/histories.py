@@ -17,7 +17,8 @@ from twinledger.core.ledger.json_form import to_json
 
 async def write_history(reads: Reads, twin_id: str, last: int, writer: Writer) -> None:
     """Writes the updates through a version, except those that are withheld or pruned."""
-    omissions, first = set[Omission](), 1
+    omissions = set[Omission]()
+    first = 1
     while first <= last:
         with suppress_codes(Code.PRUNED):
             async with aclosing(updates_between(reads, twin_id, first, last)) as updates:
@@ -65,11 +66,11 @@ def _record_json(update: TwinUpdate) -> dict[str, Any]:
     """Returns a `record` without its samples, which are exported only on request, and once."""
     batches = [
         {
-            "series": each.series,
-            "count": len(each.times_us),
-            "first_us": each.times_us[0],
-            "last_us": each.times_us[-1],
+            "series": batch.series,
+            "count": len(batch.times_us),
+            "first_us": batch.times_us[0],
+            "last_us": batch.times_us[-1],
         }
-        for each in update.operation.record.batches
+        for batch in update.operation.record.batches
     ]
     return {"operation": "record", "twin": update.twin_id, "batches": batches}

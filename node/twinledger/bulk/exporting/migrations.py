@@ -65,9 +65,10 @@ class Migrations:
 
     async def add(self, entries: Iterable[SpooledTwin]) -> AsyncIterator[int]:
         """Examines twins, several at a time, and yields how many are done."""
-        unread, done = iter(entries), 0
+        unread = iter(entries)
+        done = 0
         while tasks := [
-            asyncio.create_task(self._records(it)) for it in islice(unread, READ_AHEAD)
+            asyncio.create_task(self._records(twin)) for twin in islice(unread, READ_AHEAD)
         ]:
             try:
                 for records in await asyncio.gather(*tasks):
@@ -82,7 +83,7 @@ class Migrations:
         if model not in self._models:
             return []
         own = self._series_of(model)
-        names = {it.name for it in entry.series} | dict(entry.private_records).keys()
+        names = {series.name for series in entry.series} | dict(entry.private_records).keys()
         names = {it for it in names if it not in own or self._rivals_of(model, it)}
         if not names:
             return []
@@ -96,7 +97,7 @@ class Migrations:
                 return []
             if timeline := await self._timeline(entry, names):
                 records = [*timeline.records(has_all_times=True)]
-                had = {record.models[it[2]] for record in records for it in record.starts}
+                had = {record.models[start[2]] for record in records for start in record.starts}
                 self.needed |= had & self._models.keys()
                 return records
         self.needed.update(*(self._rivals_of(model, name) for name in names))
@@ -112,13 +113,16 @@ class Migrations:
         while request.after_version < entry.version:
             request.page_size = min(PAGE_SIZE, entry.version - request.after_version)
             page = (await self._session.read(attempt)).updates
-            if not page or any(it.withheld or it.operation.HasField("migrate_twin") for it in page):
+            if not page or any(
+                update.withheld or update.operation.HasField("migrate_twin") for update in page
+            ):
                 return True
             request.after_version += len(page)
         return False
 
     async def _timeline(self, entry: SpooledTwin, names: set[str]) -> ModelTimeline | None:
-        timeline, withdrawn = ModelTimeline(entry.twin.id), set[tuple[str, int]]()
+        timeline = ModelTimeline(entry.twin.id)
+        withdrawn = set[tuple[str, int]]()
         migrations = list[tuple[int, int]]()
         history = updates_between(self._reads, entry.twin.id, 1, entry.version)
         async with aclosing(history) as updates:
@@ -133,11 +137,11 @@ class Migrations:
                     if batch.series in names:
                         timeline.note_samples(batch.series, batch.times_us)
                 if (correction := update.operation.correct_samples).series in names:
-                    changes = (each for each in correction.changes if each.withdraw)
-                    withdrawn.update((correction.series, each.time_us) for each in changes)
+                    changes = (change for change in correction.changes if change.withdraw)
+                    withdrawn.update((correction.series, change.time_us) for change in changes)
         if withdrawn:
             await self._withdraw(entry, withdrawn, timeline)
-        for record in (each for each in entry.private if each.name in names):
+        for record in (series for series in entry.private if series.name in names):
             await self._add_private(entry, record, migrations, timeline)
         return timeline
 
@@ -171,7 +175,7 @@ class Migrations:
         self, entry: SpooledTwin, times: set[tuple[str, int]], timeline: ModelTimeline
     ) -> None:
         """Takes out the withdrawn samples. Only their values tell those of one time apart."""
-        samples = {each: list[tuple[int, Any]]() for each in times}
+        samples = {time: list[tuple[int, Any]]() for time in times}
         model = -1
         history = updates_between(self._reads, entry.twin.id, 1, entry.version)
         async with aclosing(history) as updates:
@@ -183,7 +187,7 @@ class Migrations:
                             samples[batch.series, time_us].append((model, value))
                 correction = update.operation.correct_samples
                 corrector = Corrector(sample_changes(correction))
-                for time_us in {each.time_us for each in correction.changes}:
+                for time_us in {change.time_us for change in correction.changes}:
                     if (key := (correction.series, time_us)) in times:
                         left = []
                         for index, value in samples[key]:
@@ -196,7 +200,7 @@ class Migrations:
     def _rivals_of(self, model_id: str, name: str) -> set[str]:
         """Returns the versions of a model, and of those it needs, that have a series otherwise."""
         if (model_id, name) not in self._rivals:
-            stems = {each.id.partition(";")[0] for each in with_needed([model_id], self._models)}
+            stems = {model.id.partition(";")[0] for model in with_needed([model_id], self._models)}
             own = self._series_of(model_id).get(name)
             self._rivals[model_id, name] = {
                 other
@@ -210,5 +214,5 @@ class Migrations:
     def _series_of(self, model_id: str) -> dict[str, Part]:
         if model_id not in self._series:
             parts = all_parts(model_id, self._models)
-            self._series[model_id] = {it.path: it for it in parts if it.kind == "telemetry"}
+            self._series[model_id] = {part.path: part for part in parts if part.kind == "telemetry"}
         return self._series[model_id]

@@ -40,10 +40,14 @@ async def write_private_content(
     session: Session, opener: Opener, entry: SpooledTwin, writer: Writer, *, may_write: bool
 ) -> None:
     """Writes those of one twin. Without `may_write`, the first one raises `undecided`."""
-    held = [each for each in entry.private_paths if opener.holders.own in each.holders]
+    held = [
+        private_path
+        for private_path in entry.private_paths
+        if opener.holders.own in private_path.holders
+    ]
     writer.left_out[Omission.OTHERS_CONTENT] += len(entry.private_paths) - len(held)
-    by_reference = {_reference(entry.twin.id, each): each for each in held}
-    wanted = {reference: each.holders for reference, each in by_reference.items()}
+    by_reference = {_reference(entry.twin.id, path): path for path in held}
+    wanted = {reference: path.holders for reference, path in by_reference.items()}
     opened = await opener.open(wanted, None)
     for reference, stored in by_reference.items():
         content = opened[reference]
@@ -62,7 +66,8 @@ async def write_private_content(
 async def _write_file(
     session: Session, opener: Opener, stored: PrivatePath, content: OpenedContent, writer: Writer
 ) -> None:
-    twin_id, labels = content.reference.twin_id, (content.media_type, content.name)
+    twin_id = content.reference.twin_id
+    labels = (content.media_type, content.name)
     download = Download(session, opener.holders, content.reference, stored.holders, None)
     with writer.private_file(twin_id, stored.path, stored.readers, *labels) as file:
         async with aclosing(download.chunks()) as chunks:

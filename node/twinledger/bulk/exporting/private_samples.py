@@ -34,9 +34,10 @@ async def write_private_samples(
     Without `may_write`, the first sample raises `undecided`. Unless the export `is_partial`, a
     missing segment raises ANSWER_INCOMPLETE.
     """
-    records, omissions = sorted(entry.private, key=lambda each: each.number), set[Omission]()
+    records = sorted(entry.private, key=lambda series: series.number)
+    omissions = set[Omission]()
     to_us = end_of(writer.source)
-    retention = partial(_keep_days, {each.name: each for each in records})
+    retention = partial(_keep_days, {record.name: record for record in records})
     for start in range(0, len(records), SERIES_MAX):
         first, *others = records[start : start + SERIES_MAX]
         pages = SeriesPages(calls, entry.twin.id, first, writer.source.height)
@@ -47,7 +48,7 @@ async def write_private_samples(
                         _refuse_samples(entry.twin.id, page)
                     for days, hours in groupby(_hours(entry.twin.id, page), retention):
                         writer.write_samples(hours, is_private=True, keep_days=days)
-                    changes = sum(len(each.corrections) for _, each in page.hours)
+                    changes = sum(len(hour.corrections) for _, hour in page.hours)
                     writer.left_out[Omission.CORRECTED_VALUES] += changes
             except LedgerError as error:
                 if error.code is not Code.PRUNED or pages.height is None:
@@ -56,7 +57,7 @@ async def write_private_samples(
                 omissions.add(Omission.LATER_SAMPLES)
         if not is_partial:
             refuse_missing(pages.gaps, entry.twin.id)
-        omissions.update(_OMISSIONS.get(it.kind, Omission.FAULTY_SAMPLES) for it in pages.gaps)
+        omissions.update(_OMISSIONS.get(gap.kind, Omission.FAULTY_SAMPLES) for gap in pages.gaps)
     writer.left_out.update(omissions)
 
 
@@ -73,14 +74,20 @@ def end_of(source: Source) -> int:
 def _keep_days(records: Mapping[str, PrivateSeries], hour: HourOfSamples) -> int:
     """Returns the shortest retention of the periods that some samples touch."""
     _, name, times_us, _ = hour
-    limited = (it for it in records[name].bindings if it.keep_days and not it.erased)
-    touched = (it for it in limited if it.from_us <= times_us[-1] and times_us[0] < it.to_us)
-    return min((it.keep_days for it in touched), default=0)
+    limited = (
+        binding for binding in records[name].bindings if binding.keep_days and not binding.erased
+    )
+    touched = (
+        binding
+        for binding in limited
+        if binding.from_us <= times_us[-1] and times_us[0] < binding.to_us
+    )
+    return min((binding.keep_days for binding in touched), default=0)
 
 
 def _hours(twin_id: str, page: SeveralSeries) -> Iterator[HourOfSamples]:
-    filled = (each for each in page.hours if each[1].values)
+    filled = (hour for hour in page.hours if hour[1].values)
     for (name, _), alike in groupby(filled, lambda it: (it[0], hour_of(it[1].times_us[0]))):
-        pairs = (pair for _, it in alike for pair in zip(it.times_us, it.values, strict=True))
+        pairs = (pair for _, hour in alike for pair in zip(hour.times_us, hour.values, strict=True))
         times_us, values = zip(*sorted(pairs, key=itemgetter(0)), strict=True)
         yield HourOfSamples(twin_id, name, times_us, values)

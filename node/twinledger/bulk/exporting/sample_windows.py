@@ -57,13 +57,13 @@ class SampleWindows:
         Raises:
             LedgerError: ANSWER_UNPROVEN if the samples are not as many as the twin says.
         """
-        first = min(each.earliest_us for each in self._series) // HOUR_US
-        last = max(each.latest_us for each in self._series) // HOUR_US
-        missing = sum(each.samples for each in self._series)
+        first = min(series.earliest_us for series in self._series) // HOUR_US
+        last = max(series.latest_us for series in self._series) // HOUR_US
+        missing = sum(series.samples for series in self._series)
         async for hours in self._filled_hours(range(first, last + 1)):
             for window in _windows(hours):
                 samples = sorted(await self._available(window), key=_hour_and_series)
-                missing -= sum(len(each.values) for each in samples)
+                missing -= sum(len(of_samples.values) for of_samples in samples)
                 yield samples
         if missing < 0 or (missing and not self._pruned_version):
             detail = f"the samples of {self._twin_id} are not as many as its series say"
@@ -90,13 +90,14 @@ class SampleWindows:
 
     async def _hours(self, series: str, times_us: range) -> list[Totals]:
         hours = filled_hours(self._reads, self._twin_id, series, times_us)
-        return [each async for each in hours if each.first_version <= self._version]
+        return [totals async for totals in hours if totals.first_version <= self._version]
 
     async def _of_each[Result](
         self, read: Callable[[str, range], Awaitable[Result]], numbers: range
     ) -> dict[str, Result]:
         """Returns what `read` does for each series that meets some hours, given those times."""
-        turns, tasks = asyncio.Semaphore(READ_AHEAD), dict[str, asyncio.Task[Result]]()
+        turns = asyncio.Semaphore(READ_AHEAD)
+        tasks = dict[str, asyncio.Task[Result]]()
 
         async def in_turn(series: str, times_us: range) -> Result:
             async with turns:
@@ -117,13 +118,21 @@ class SampleWindows:
 
         A node lacks the oldest blocks. So once an hour is gone, so are all that began before it.
         """
-        hours = {key: it for key, it in window.items() if it.first_version > self._pruned_version}
+        hours = {
+            key: totals
+            for key, totals in window.items()
+            if totals.first_version > self._pruned_version
+        }
         with suppress_codes(Code.PRUNED):
             series, corrected = await samples_of_hours(
                 self._session, self._reads, self._twin_id, hours, self._version
             )
             self.corrected += corrected
-            return [it for name in series for it in _by_hour(self._twin_id, name, series[name])]
+            return [
+                samples
+                for name in series
+                for samples in _by_hour(self._twin_id, name, series[name])
+            ]
         by_age = sorted(hours.items(), key=lambda item: item[1].first_version)
         if len(by_age) == 1:
             self._pruned_version = by_age[0][1].first_version
@@ -138,7 +147,8 @@ def _windows(hours: _Hours) -> Iterator[_Hours]:
     for key in sorted(hours, key=lambda each: each[::-1]):
         if window and count + hours[key].count > WINDOW_SAMPLES_MAX:
             yield window
-            window, count = {}, 0
+            window = {}
+            count = 0
         window[key] = hours[key]
         count += hours[key].count
     if window:

@@ -51,15 +51,18 @@ class Snapshot:
         request = ListModelsRequest(page_size=PAGE_SIZE)
         async with aclosing(self._reads.model_list(request)) as records:
             return {
-                it.model.id: it.model async for it in records if it.origin.height <= self._height
+                record.model.id: record.model
+                async for record in records
+                if record.origin.height <= self._height
             }
 
     async def rule_count(self) -> int:
         """Returns the number of rules that act by themselves and are not disabled."""
-        request, count = ListRulesRequest(), 0
+        request = ListRulesRequest()
+        count = 0
         while True:
             versions, request.after_name = await self._reads.rule_page(request, None)
-            count += len({each.name for each in versions if not each.disabled})
+            count += len({version.name for version in versions if not version.disabled})
             if not request.after_name:
                 return count
 
@@ -70,13 +73,15 @@ class Snapshot:
         at a time, and so usually before nodes drop the height.
         """
         request = twin_requests.listing(prefix, "", "", only_active=False, after="")
-        page, count = list[str](), 0
+        page = list[str]()
+        count = 0
         async with aclosing(self._reads.summaries(request)) as summaries:
             async for summary in summaries:
                 page.append(summary.id)
                 if len(page) == PAGE_SIZE:
                     spool.add_listed(await self._versions(page))
-                    page, count = [], count + PAGE_SIZE
+                    page = []
+                    count = count + PAGE_SIZE
                     yield count
         spool.add_listed(await self._versions(page))
         yield count + len(page)
@@ -86,7 +91,7 @@ class Snapshot:
         if twin_ids:
             with suppress_codes(Code.PRUNED, Code.TWIN_NOT_FOUND):
                 proven = await self._reads.versions_at(twin_ids, self._height)
-                versions = {each: proven.get(each, 0) for each in twin_ids}
+                versions = {twin_id: proven.get(twin_id, 0) for twin_id in twin_ids}
         return versions
 
     async def twins(self, spool: Spool) -> AsyncGenerator[TwinAtHeight | None]:
@@ -110,7 +115,9 @@ class Snapshot:
     ) -> TwinAtHeight | None:
         with suppress_codes(Code.TWIN_NOT_YET_CREATED, Code.TWIN_NOT_FOUND):
             twin = await self._twin(twin_id, version)
-            has_policy |= any(it.effect is Effect.REVOKE for it in await self._fleet(twin.owner))
+            has_policy |= any(
+                rule.effect is Effect.REVOKE for rule in await self._fleet(twin.owner)
+            )
             policy = await self._reads.policy(twin_id, None) if has_policy else None
             return TwinAtHeight(twin, policy)
         return None
@@ -165,7 +172,8 @@ class Snapshot:
 
         It goes back in growing steps, since the `version` at the height may be unknown.
         """
-        updates, added = 0, Counter[str]()
+        updates = 0
+        added = Counter[str]()
         last, step = twin.version, 1
         while last > version:
             first = max(last - step, version) + 1
@@ -181,7 +189,8 @@ class Snapshot:
                     updates += 1
                     for batch in update.operation.record.batches:
                         added[batch.series] += len(batch.times_us)
-            last, step = first - 1, step * 4
+            last = first - 1
+            step = step * 4
         return (updates, added) if version else None
 
 

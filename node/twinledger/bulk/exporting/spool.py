@@ -46,7 +46,7 @@ class SpooledTwin(NamedTuple):
     @property
     def private(self) -> list[PrivateSeries]:
         """Its private series."""
-        return [PrivateSeries.decode(*each) for each in self.private_records]
+        return [PrivateSeries.decode(*record) for record in self.private_records]
 
 
 class Spool:

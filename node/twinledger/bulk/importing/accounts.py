@@ -30,16 +30,18 @@ class Accounts:
         self._numbers[item, fate] += number
         if not (what and position):
             return
-        key, line = (fate, what, position.file), position.line
+        key = (fate, what, position.file)
+        line = position.line
         if key not in self._groups and len(self._groups) >= _GROUPS_MAX:
-            key, line = (fate, item, "further files"), 0
+            key = (fate, item, "further files")
+            line = 0
         self._groups[key] += number
         if len(lines := self._lines.setdefault(key, set())) < _LINES_MAX and line:
             lines.add(line)
 
     def totals(self) -> dict[str, ImportAccount]:
         """Returns the account of each kind of item that occurred."""
-        numbers = {item: {it.value: self._numbers[item, it] for it in Fate} for item in Item}
+        numbers = {item: {fate.value: self._numbers[item, fate] for fate in Fate} for item in Item}
         return {item.value: ImportAccount(**it) for item, it in numbers.items() if any(it.values())}
 
     def listed(self, fate: Fate) -> tuple[ImportLines, ...]:

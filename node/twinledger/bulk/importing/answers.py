@@ -22,26 +22,32 @@ def answers_for(plan: ImportPlan, remedies: Remedies) -> tuple[FileAnswer, ...]:
     choices = []
     if plan.refusals and not plan.skip_refused:
         kept = plan.new.models + sum(
-            it.new + it.present + it.corrections + it.conflicts for it in plan.accounts.values()
+            account.new + account.present + account.corrections + account.conflicts
+            for account in plan.accounts.values()
         )
-        counts = {it.cause: it.count for it in plan.refusals if it.cause != TWIN_REFUSED}
+        counts = {
+            refusal.cause: refusal.count
+            for refusal in plan.refusals
+            if refusal.cause != TWIN_REFUSED
+        }
         choices.append(remedies.answers(counts, kept))
     if plan.conflicts and plan.on_conflict is OnConflict.STOP:
-        choices.append(_about_conflicts({each.cause for each in plan.conflicts}, remedies))
+        choices.append(_about_conflicts({conflict.cause for conflict in plan.conflicts}, remedies))
     return tuple(together(*each) for each in product(*choices) if each)
 
 
 def _about_conflicts(causes: set[str], remedies: Remedies) -> list[FileAnswer]:
     if causes == {TWO_READINGS}:
         return [KEEP_BOTH, DROP_BOTH]
-    if all(advised_options(each) == ["correct"] for each in causes):
+    if all(advised_options(cause) == ["correct"] for cause in causes):
         return [_SKIP, _CORRECT]
-    columns, is_inside = remedies.values(TWO_VALUES, "column"), causes == {TWO_VALUES}
+    columns = remedies.values(TWO_VALUES, "column")
+    is_inside = causes == {TWO_VALUES}
     answers = [_last_of(columns), DROP_BOTH] if is_inside else [_SKIP]
     scattered = remedies.values(TWO_VALUES, "several_tables")
-    if summed := [each for each in columns if is_quantity(each) and each not in scattered]:
+    if summed := [column for column in columns if is_quantity(column) and column not in scattered]:
         adding = FileAnswer(f"{listed(map(quoted, summed))} adds up", {"sum": summed})
-        others = [each for each in columns if each not in summed]
+        others = [column for column in columns if column not in summed]
         rest = [_SKIP] if not is_inside else [_last_of(others)] if others else []
         answers.insert(0, together(adding, *rest))
     return answers

@@ -123,7 +123,9 @@ class Comparison:
         self.library = library
         self.refused_twins: set[str] = set(staging.refused_twins)
         self.models: dict[str, str] = {
-            it.id: it.model for it in existing.values() if it.id not in self.refused_twins
+            summary.id: summary.model
+            for summary in existing.values()
+            if summary.id not in self.refused_twins
         }
         self.types: dict[str, str] = {}
         self.revised: dict[str, str] = {}
@@ -181,7 +183,8 @@ class Comparison:
             return self._fitted(model, slot, (path, name), value, entry)
         except LedgerError as error:
             if model and error.code is Code.UNIT_MISMATCH:
-                cause, above = cause_and_detail(error)[0], path.removesuffix(name)
+                cause = cause_and_detail(error)[0]
+                above = path.removesuffix(name)
                 for key, unit in entry.units.items():
                     if isinstance(unit, str) and is_defined(model, slot, above + key):
                         column = self.staging.naming.header(key)

@@ -72,11 +72,13 @@ class PlannedCorrections:
         """
         for key, planned in self._planned.items():
             changes = (each.change for each in planned)
-            hours = [[*each] for _, each in groupby(changes, lambda it: hour_of(it.time_us))]
+            hours = [
+                [*each] for _, each in groupby(changes, lambda change: hour_of(change.time_us))
+            ]
             waiting = list[list[SampleChange]]()
             for start in range(0, len(hours), _HOURS_PER_CALL):
                 end = start + _HOURS_PER_CALL
-                waiting.append([it for each in hours[start:end] for it in each])
+                waiting.append([change for hour in hours[start:end] for change in hour])
                 if end >= len(hours) or not _overtakes(waiting[-1][-1], hours[end][0]):
                     while waiting:
                         yield *key, waiting.pop()

@@ -84,24 +84,24 @@ def _piece(write: Write | Batch) -> Batch | Change:
 
 def transactions_of(writes: Iterable[Write], limits: Limits) -> Iterator[Sequence[Write]]:
     """Packs writes into transactions."""
-    items = ((str(number), each.cost, each) for number, each in enumerate(writes))
+    items = ((str(number), write.cost, write) for number, write in enumerate(writes))
     return Room.of(limits, per_block=PER_BLOCK).pack(items)
 
 
 def planned_transactions(comparison: Comparison) -> Iterator[list[Operation]]:
     """Yields the transactions that rules will see, in an order that `Importer` could send."""
     packer = SamplePacker(comparison.staging, comparison.limits)
-    yield from ([each.message()] for each in comparison.firsts)
+    yield from ([write.message()] for write in comparison.firsts)
     for stage, writes in comparison.stages:
-        yield from ([each.message()] for each in writes)
+        yield from ([write.message()] for write in writes)
         if stage != PRESENT:
             yield from map(operations_of, packer._replace(stage=stage).transactions(in_turns=True))
-    yield from ([each.message()] for each in (*comparison.creations, *comparison.changes))
+    yield from ([write.message()] for write in (*comparison.creations, *comparison.changes))
     yield from map(operations_of, packer.transactions(in_turns=True))
     for twin_id, series, changes in comparison.corrections.groups():
         if (twin_id, series) in comparison.staging.private:
             continue
-        for _, of_hour in groupby(changes, lambda each: each.time_us // HOUR_US):
+        for _, of_hour in groupby(changes, lambda change: change.time_us // HOUR_US):
             yield [correct_samples(twin_id, series, [*of_hour], comparison.corrections.reason)]
 
 
@@ -127,7 +127,8 @@ class Delivery(Courier):
         self._note = note
         self._skips_rejections = skips_rejections
         self._recorded = Counter[str]()
-        self._firings, self._left_out = Counter[str](), Counter[str]()
+        self._firings = Counter[str]()
+        self._left_out = Counter[str]()
         self._transactions = self._height = self._rejection_count = 0
         self._existing: set[str] = set()
         self._window = _IN_FLIGHT[0]
@@ -150,16 +151,18 @@ class Delivery(Courier):
         self._transactions += 1
         self._height = max(self._height, receipt.height)
         fired = (
-            each for each in receipt.firings_without_notices if not (each.failed or each.related_id)
+            notice
+            for notice in receipt.firings_without_notices
+            if not (notice.failed or notice.related_id)
         )
-        self._firings.update(each.rule for each in fired)
-        self._left_out.update(each.rule for each in receipt.firings if each.has_left_out)
+        self._firings.update(firing.rule for firing in fired)
+        self._left_out.update(firing.rule for firing in receipt.firings if firing.has_left_out)
 
     def note_recorded(self, kind: str, count: int, receipts: Sequence[TransactionReceipt]) -> None:
         """Adds to a field of `ImportCounts` what others have sent, in these transactions."""
         self._recorded[kind] += count
-        for each in receipts:
-            self._note_receipt(each)
+        for receipt in receipts:
+            self._note_receipt(receipt)
         self._note(count)
 
     def leaves_out_twin(self, twin_id: str, position: Position) -> bool:
@@ -174,9 +177,9 @@ class Delivery(Courier):
         """Leads twins to their present models, with the samples of each earlier one."""
         reads = PlainReads(self._writer.session)
         for stage, writes in comparison.stages:
-            migrated = {each.message().migrate_twin.twin_id for each in writes}
+            migrated = {write.message().migrate_twin.twin_id for write in writes}
             twins = await self._read(reads, migrated.difference([""], self._causes))
-            steps = (completed(it, twins.get(it.twins[0]), comparison) for it in writes)
+            steps = (completed(write, twins.get(write.twins[0]), comparison) for write in writes)
             await self.send(transactions_of(steps, comparison.limits))
             if stage != PRESENT:
                 packer = self._packer._replace(stage=stage)
@@ -189,20 +192,25 @@ class Delivery(Courier):
         A relationship whose target is known to exist goes into the transaction that creates its
         source. The nodes then write that twin's tree once instead of twice.
         """
-        limits, waiting = comparison.limits, defaultdict[str, list[Write]](list)
+        limits = comparison.limits
+        waiting = defaultdict[str, list[Write]](list)
         for change in comparison.changes:
             waiting[change.twins[0]].append(change)
         self._existing.update(comparison.existing)
-        room, size = Room.of(limits, per_block=PER_BLOCK), min(_GROUP_MAX, limits.max_operations)
+        room = Room.of(limits, per_block=PER_BLOCK)
+        size = min(_GROUP_MAX, limits.max_operations)
 
         def groups() -> Iterator[tuple[str, Cost, list[Write]]]:
             for creation in comparison.creations:
-                group, cost, changes = [creation], creation.cost, waiting[creation.twins[0]]
+                group = [creation]
+                cost = creation.cost
+                changes = waiting[creation.twins[0]]
                 while changes and len(group) < size and changes[-1].kind == "relationships":
                     more = Cost(*map(add, cost, changes[-1].cost, strict=False))
                     if changes[-1].twins[1] not in self._existing or room.share(more) > 1:
                         break
-                    group, cost = [*group, changes.pop()], more
+                    group = [*group, changes.pop()]
+                    cost = more
                 yield creation.twins[0], cost, group
 
         grouped = room._replace(operations=room.operations // size).pack(groups())
@@ -210,7 +218,7 @@ class Delivery(Courier):
         await self.send(transactions_of(chain.from_iterable(waiting.values()), limits))
         pairs = room._replace(operations=max(room.operations // 2, 1))
         items = enumerate(comparison.replacements)
-        await self.send(pairs.pack((str(number), each.cost, each) for number, each in items))
+        await self.send(pairs.pack((str(number), write.cost, write) for number, write in items))
 
     async def send_samples(self, *, has_rules: bool) -> None:
         """Sends the samples."""
@@ -222,7 +230,8 @@ class Delivery(Courier):
             await self._send_kept(packer, days)
 
     async def _send_kept(self, packer: SamplePacker, days: int | None) -> None:
-        staging, is_strict = packer.staging, not self._skips_rejections
+        staging = packer.staging
+        is_strict = not self._skips_rejections
         terms = self._writer, staging.privacy._replace(keep_days=days), self._timeout_seconds
         courier = PrivateCourier(*terms, seen_height=staging.seen_height, is_strict=is_strict)
         for runs in packer.private_flushes(days):
@@ -246,7 +255,7 @@ class Delivery(Courier):
         brief = (min(each, (end_us - clock.now_us) / 1e6) for each in _LIFETIMES_SECONDS)
         terms = self._timeout_seconds, (each for each in brief if each > 0)
         self._note_receipt(await commit(self._writer, plan, self._journal, self._submit, *terms))
-        self._recorded["samples"] += (count := sum(len(each.samples) for each in runs))
+        self._recorded["samples"] += (count := sum(len(run.samples) for run in runs))
         self._note(count)
 
     def _leave_out_run(self, run: Run, cause: str, detail: str) -> None:
@@ -262,10 +271,8 @@ class Delivery(Courier):
         flying: dict[asyncio.Task[None], set[Hashable]] = {}
         try:
             for writes in transactions:
-                parts, queue = (
-                    _ordered_parts(writes, by_twin),
-                    deque[Load]([[*map(_piece, writes)]]),
-                )
+                parts = _ordered_parts(writes, by_twin)
+                queue = deque[Load]([[*map(_piece, writes)]])
                 while len(flying) >= (1 if in_order else self._window) or any(
                     parts & each for each in flying.values()
                 ):
@@ -303,7 +310,8 @@ class Delivery(Courier):
         return receipt
 
     async def _submit(self, transaction: SignedTransaction) -> TransactionReceipt:
-        sent_at, clock = time.monotonic(), self._writer.session.time
+        sent_at = time.monotonic()
+        clock = self._writer.session.time
         try:
             status = await self._writer.relay(transaction, Wait.COMMITTED, self._timeout_seconds)
         except Expired:  # it stays in the journal until this client's own clock agrees
@@ -366,11 +374,11 @@ def _count(piece: Batch | Change) -> int:
 def refused_position(writes: _Transaction | Load, error: Rejected) -> Position | None:
     """Returns the line of the sample that a rule has rejected, if the error names its time."""
     twin_id, time_us = refused_row(error) or ("", 0)
-    for each in writes:
-        if isinstance(each, Batch) and each.twin_id == twin_id:
-            times_us = each.samples.times_us
-            if time_us in times_us and is_violation(times_of([each]), error):
-                return Position(*each.sources[times_us.index(time_us)])
+    for write in writes:
+        if isinstance(write, Batch) and write.twin_id == twin_id:
+            times_us = write.samples.times_us
+            if time_us in times_us and is_violation(times_of([write]), error):
+                return Position(*write.sources[times_us.index(time_us)])
     return None
 
 
@@ -405,5 +413,5 @@ async def _next_outcome(flying: dict[asyncio.Task[None], set[Hashable]]) -> None
 def _ordered_parts(writes: _Transaction, by_twin: bool) -> set[Hashable]:
     """Returns its samples' twins, or else the hours at both ends, which alone another can share."""
     if by_twin:
-        return {each.twin_id for each in writes if isinstance(each, Batch)}
+        return {write.twin_id for write in writes if isinstance(write, Batch)}
     return {(it.twin_id, hour_of(it)) for it in (writes[0], writes[-1]) if isinstance(it, Batch)}

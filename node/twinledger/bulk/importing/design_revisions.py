@@ -79,6 +79,6 @@ class DesignRevision:
         counts = ", ".join(f"{len(elements):,} {kind}" for kind, elements in kinds.items())
         yield f"{self.file} revises {design}: {counts}, {self.unchanged:,} unchanged{shared}."
         for kind, elements in kinds.items():
-            yield from (f"  {kind:8}{each}" for each in elements[:_ELEMENTS_MAX])
+            yield from (f"  {kind:8}{element}" for element in elements[:_ELEMENTS_MAX])
             if (more := len(elements) - _ELEMENTS_MAX) > 0:
                 yield f"  {kind:8}{more:,} more, which --json lists"

@@ -28,8 +28,8 @@ class Problems:
     """Counts problems by cause, and keeps the first of each as its example."""
 
     def __init__(self, known: tuple[ImportProblem, ...] = ()) -> None:
-        self._counts = {each.cause: each.count for each in known}
-        self._examples = {each.cause: each.example for each in known}
+        self._counts = {problem.cause: problem.count for problem in known}
+        self._examples = {problem.cause: problem.example for problem in known}
 
     def add(self, position: Position, cause: str, detail: str, count: int = 1) -> None:
         """Counts a problem."""
@@ -43,7 +43,8 @@ class Problems:
         """Returns the groups, the largest first."""
         causes = sorted(self._counts, key=lambda it: (it == TWIN_REFUSED, -self._counts[it]))
         return tuple(
-            ImportProblem(it, self._counts[it], self._examples[it], code_of(it)) for it in causes
+            ImportProblem(cause, self._counts[cause], self._examples[cause], code_of(cause))
+            for cause in causes
         )
 
 

@@ -103,7 +103,8 @@ class Importer:
         async with journal.locked(lambda: self._wait("another import")) as mark:
             if mark != work.mark or await self._is_outdated(work):
                 await journal.settle(self.session, lambda: self._wait("an interrupted import"))
-                earlier, plan = plan, await self._compare(work.request, mark)
+                earlier = plan
+                plan = await self._compare(work.request, mark)
                 if exactly and plan != earlier:
                     raise LedgerError(Code.CONFIRMATION_OUTDATED, "the ledger has changed since")
                 plan.check()
@@ -126,7 +127,9 @@ class Importer:
             (rest := await self._compare(work.request, work.mark)).check()
         except LedgerError as error:
             raise incomplete(error, first) from error
-        warn((each for each in rest.warnings if each not in plan.warnings), may_raise=False)
+        warn(
+            (warning for warning in rest.warnings if warning not in plan.warnings), may_raise=False
+        )
         second = await self._send_quietly(rest, journal)
         return ImportResult(
             ImportCounts(
@@ -148,7 +151,8 @@ class Importer:
 
         The ledger itself rejects a twin or a relationship that has come to exist.
         """
-        known, twin_ids = work.comparison.existing, work.comparison.changed_twins()
+        known = work.comparison.existing
+        twin_ids = work.comparison.changed_twins()
         if not (twin_ids or work.request.standard):
             return False
         if await self.session.linearize(self.timeout_seconds) == work.height:
@@ -205,7 +209,8 @@ class Importer:
 
     async def _send_quietly(self, plan: ImportPlan, journal: Journal) -> ImportResult:
         """Sends, and passes on only the first few warnings of each kind: each twin may have one."""
-        by_code, standard = defaultdict[str, list[Finding]](list), _work_of(plan).request.standard
+        by_code = defaultdict[str, list[Finding]](list)
+        standard = _work_of(plan).request.standard
 
         def keep(finding: Finding) -> None:
             finding = standard.reworded(finding) if standard else finding
@@ -234,7 +239,8 @@ class Importer:
             # Before another member's node gets a value, a simulation asks whether its path is
             # private. That would double the work.
             await self.session.nodes.prefer(self.session.is_own)
-        client, standard = Client(self.session, self.writer, self.reads), work.request.standard
+        client = Client(self.session, self.writer, self.reads)
+        standard = work.request.standard
         try:
             if standard:
                 await standard.send_first(client, delivery)
@@ -261,7 +267,8 @@ class Importer:
             raise incomplete(error, delivery.result) from error
         result = delivery.result
         firings = (
-            replace(each, actions=self.history.actions(each.rule)) for each in result.firings
+            replace(rule_firings, actions=self.history.actions(rule_firings.rule))
+            for rule_firings in result.firings
         )
         return replace(result, firings=tuple(firings))
 

@@ -163,14 +163,14 @@ class Imports:
         plan.check()
         losses = (f"Not imported: {what} ({count:,})." for what, count in plan.losses.items())
         warn(findings("NOT_IMPORTED", losses))
-        warn(findings("NOT_IMPORTED", (f"Left out: {each}." for each in plan.left_out)))
-        warn(findings(Code.IMPORT_REFUSED, (f"Refused: {each}" for each in plan.refusals)))
-        warn(findings(Code.IMPORT_CONFLICT, (f"Conflict: {each}" for each in plan.conflicts)))
-        for each in plan.warnings:  # a count of further warnings must not raise in their place
-            warn([each], may_raise=each.code != "MORE_FINDINGS")
+        warn(findings("NOT_IMPORTED", (f"Left out: {lines}." for lines in plan.left_out)))
+        warn(findings(Code.IMPORT_REFUSED, (f"Refused: {refusal}" for refusal in plan.refusals)))
+        warn(findings(Code.IMPORT_CONFLICT, (f"Conflict: {problem}" for problem in plan.conflicts)))
+        for warning in plan.warnings:  # a count of further warnings must not raise in their place
+            warn([warning], may_raise=warning.code != "MORE_FINDINGS")
         progress = options.get("progress")
         result = await self.run(plan, progress=progress, timeout_seconds=timeout_seconds)
-        rejections = (f"Rejected: {each}" for each in result.rejections)
+        rejections = (f"Rejected: {rejection}" for rejection in result.rejections)
         warn(findings(Code.IMPORT_REFUSED, rejections), may_raise=False)
         return result
 

@@ -93,7 +93,7 @@ class Journal:
 
     def _entries(self) -> list[re.Match[str]]:
         with errors_naming(self._folder):
-            return [*filter(None, (_ENTRY.fullmatch(it.name) for it in self._folder.iterdir()))]
+            return [*filter(None, (_ENTRY.fullmatch(path.name) for path in self._folder.iterdir()))]
 
     def _file(self, transaction: SignedTransaction) -> Path:
         return self._folder / f"{transaction.id.hex()}-{transaction.expires_at_us}"

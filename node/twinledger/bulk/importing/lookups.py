@@ -37,7 +37,7 @@ async def existing_twins(
     unread = [*twin_ids]
     if len(twin_ids) >= _LISTING_FROM:
         twins = await _listed(reads, sorted(twin_ids))
-        unread = [each for each in twins if each in whole]
+        unread = [twin for twin in twins if twin in whole]
 
     async def read(twin_id: str) -> None:
         with suppress_codes(Code.TWIN_NOT_FOUND):
@@ -52,13 +52,17 @@ async def existing_twins(
 async def _listed(reads: Reads, twin_ids: Sequence[str]) -> dict[str, TwinSummary]:
     """Walks the ledger's list beside sorted ids, and jumps where a whole page has none of them."""
     twins: dict[str, TwinSummary] = {}
-    wanted, position, after = set(twin_ids), 0, ""
+    wanted = set(twin_ids)
+    position = 0
+    after = ""
     while position < len(twin_ids):
         after = max(after, twin_ids[position][:-1])  # it sorts just before that id
-        request, misses = twin_requests.listing("", "", "", False, after), 0
+        request = twin_requests.listing("", "", "", False, after)
+        misses = 0
         async with aclosing(reads.summaries(request)) as summaries:
             async for summary in summaries:
-                after, misses = summary.id, misses + 1
+                after = summary.id
+                misses = misses + 1
                 if summary.id in wanted:
                     twins[summary.id], misses = summary, 0
                 if misses == PAGE_SIZE or after >= twin_ids[-1]:
@@ -73,7 +77,10 @@ async def incoming_count(session: Session, target: str, timeout_seconds: float |
     """Returns how many relationships of any member lead to a twin, at least, by one node's word."""
     request = twin_requests.trace(target, Direction.UPSTREAM, 1, (), MAX_TWINS)
     trace = await PlainReads(session).trace(request, timeout_seconds)
-    return sum(each.target_id == target for each in trace.relationships) + trace.truncated
+    return (
+        sum(relationship.target_id == target for relationship in trace.relationships)
+        + trace.truncated
+    )
 
 
 def whole(twin: TwinSummary | None) -> Twin | None:
@@ -92,15 +99,15 @@ class ModelLibrary:
 
     def add(self, models: Iterable[Model]) -> None:
         """Adds the models that the import will register."""
-        self._models |= {each.id: each for each in models}
+        self._models |= {model.id: model for model in models}
 
     async def load(self, model_ids: Iterable[str], timeout_seconds: float | None) -> None:
         """Reads the registered ones among some models, and all that any model needs."""
-        needed = chain.from_iterable(read_model(each).needs for each in self._models.values())
+        needed = chain.from_iterable(read_model(model).needs for model in self._models.values())
         wanted = {each for each in (*model_ids, *needed) if each.startswith(CHECKED_PREFIX)}
         missing = sorted(wanted - self._models.keys())
         records = await with_needed(self._reads, missing, timeout_seconds) if missing else {}
-        self._models |= {model_id: each.model for model_id, each in records.items()}
+        self._models |= {model_id: record.model for model_id, record in records.items()}
 
     def get(self, model_id: str) -> ResolvedModel | None:
         """Returns a model; None for a free label or an unknown id."""

@@ -83,13 +83,18 @@ def renames(
 
     A header may differ in case, in spaces, and by a unit at its end. `above` begins all paths.
     """
-    known = {_letters(each): each for each in model.parts}
+    known = {_letters(part): part for part in model.parts}
     by_name: dict[str, list[str]] = {}
     for header in headers:
-        ends = [len(header), *reversed([it.start() for it in _BEFORE_A_UNIT.finditer(header)])]
+        ends = [
+            len(header),
+            *reversed([match.start() for match in _BEFORE_A_UNIT.finditer(header)]),
+        ]
         starts = (header[:end].strip() for end in ends)
         guesses = (it for start in starts for it in (start, known.get(_letters(start))) if it)
-        if name := next((it for it in guesses if is_defined(model, slot, above + it)), None):
+        if name := next(
+            (guess for guess in guesses if is_defined(model, slot, above + guess)), None
+        ):
             by_name.setdefault(name, []).append(header)
     return {
         header: f"{header}={name}"
@@ -100,7 +105,7 @@ def renames(
 
 def rename_advice(values: Iterable[str]) -> str:
     """Returns the advice to add some of what `renames` returns."""
-    return " ".join(["add", *(f"--rename {shells.quoted(each)}" for each in values)])
+    return " ".join(["add", *(f"--rename {shells.quoted(value)}" for value in values)])
 
 
 def _letters(name: str) -> str:

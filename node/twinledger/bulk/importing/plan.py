@@ -322,11 +322,14 @@ class ImportPlan:
         if self._work is not None and self._work.comparison.stop:
             raise self._work.comparison.stop
         if self.refusals and not self.skip_refused:
-            can_skip = any("skip_refused" in each.options for each in self.answers)
+            can_skip = any("skip_refused" in answer.options for answer in self.answers)
             step = "" if can_skip else "Correct the file or the options. Nothing was recorded."
             raise LedgerError(Code.IMPORT_REFUSED, _summary(self.refusals), next_step=step)
         if self.conflicts and self.on_conflict is OnConflict.STOP:
-            step = next((_STEPS[it.cause] for it in self.conflicts if it.cause in _STEPS), "")
+            step = next(
+                (_STEPS[conflict.cause] for conflict in self.conflicts if conflict.cause in _STEPS),
+                "",
+            )
             raise LedgerError(Code.IMPORT_CONFLICT, _summary(self.conflicts), next_step=step)
         if not self.allow_commands and (error := refusal(self.firings)):
             raise error
@@ -355,27 +358,28 @@ class ImportPlan:
 
     def _lines(self) -> Iterator[str]:
         named = ""
-        yield from (line for each in self.revisions for line in each.lines())
+        yield from (line for revision in self.revisions for line in revision.lines())
         for note in self.notes:  # a file's folder is named only once
             file, is_of_file, rest = note.partition(": ")
             yield f"{Path(file).name}: {rest}" if is_of_file and file == named else note
             named = file if is_of_file else named
         yield from self._reading_lines()
         for kind, nouns in _NOUNS.items():
-            new, present = getattr(self.new, kind), getattr(self.present, kind)
+            new = getattr(self.new, kind)
+            present = getattr(self.present, kind)
             # Scripts read these lines, so their form stays.
             if kind == "samples" and (new or present or self.gaps or self.series):
                 line = f"  new {plural(new, 'sample')} in {self.series:,} series"
                 line += f"    there already {present:,}    gaps left out {self.gaps:,}"
                 line += f"    repeats left out {self.repeats:,}" if self.repeats else ""
-                yield f"{line}    conflicts {sum(each.count for each in self.conflicts):,}"
+                yield f"{line}    conflicts {sum(conflict.count for conflict in self.conflicts):,}"
             elif kind != "corrections" and (new or present):
                 yield f"  new {plural(new, *nouns)}    there already {present:,}"
         if count := self.new.corrections:
             yield f"{plural(count, 'sample')} to correct; the old values stay on the ledger:"
-            yield from (f"  {each}" for each in self.corrections)
+            yield from (f"  {correction}" for correction in self.corrections)
             yield from [f"  and {more:,} more"] if (more := count - len(self.corrections)) else ()
-        yield from (each.sentence() for each in self.firings)
+        yield from (firings.sentence() for firings in self.firings)
         yield from _section("Merged with an earlier row:", self.merged)
         yield from _section("Left out:", self.left_out)
         if self.losses:
@@ -384,7 +388,7 @@ class ImportPlan:
                 yield f"  {count:,} x {what}" if ": " in what else f"  {what}: {count:,}"
         yield from _section(_CONFLICT_HEADINGS[self.on_conflict], self.conflicts)
         yield from _section("Refused:", self.refusals)
-        yield from (f"Warning: {each}" for each in self.warnings)
+        yield from (f"Warning: {warning}" for warning in self.warnings)
 
 
 _CONFLICT_HEADINGS: Final = {
@@ -398,13 +402,13 @@ _CONFLICT_HEADINGS: Final = {
 def _section(heading: str, problems: tuple[ImportProblem | ImportLines, ...]) -> Iterator[str]:
     if problems:
         yield heading
-        yield from (f"  {each}" for each in problems[:_SHOWN_MAX])
+        yield from (f"  {problem}" for problem in problems[:_SHOWN_MAX])
     if rest := problems[_SHOWN_MAX:]:
         yield f"  {sum(each.count for each in rest):,} more, of {plural(len(rest), 'other cause')}"
 
 
 def _summary(problems: tuple[ImportProblem, ...]) -> str:
-    others = sum(each.count for each in problems[1:])
+    others = sum(problem.count for problem in problems[1:])
     return f"{problems[0]}, and {others:,} of other causes" if others else str(problems[0])
 
 

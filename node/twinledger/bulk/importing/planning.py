@@ -118,7 +118,7 @@ class Work:
         staging = self.comparison.staging
         refusals = staging.spool.refusals()
         if staging.private or self.request.choices.privacy.is_asked:  # no erasure reaches the file
-            refusals = (each._replace(detail="", cells=()) for each in refusals)
+            refusals = (refusal._replace(detail="", cells=()) for refusal in refusals)
         write_refusals(path, refusals)
 
 
@@ -171,7 +171,7 @@ class Planner:
             models, comparison = await self._compare(progress)
             if standard:
                 await standard.compare(client, comparison)
-            await self._simulations.run(comparison, [it for each in models for it in each])
+            await self._simulations.run(comparison, [write for model in models for write in model])
         request, staging = self._request, self._staging
         accounts = comparison.accounts
         accounts.add(Item.READINGS, Fate.NEW, comparison.new["samples"])
@@ -224,7 +224,12 @@ class Planner:
         changed = {*staging.twins, *(twin_id for twin_id, _ in staging.series)}
         changed.update(source for source, _, _ in staging.relationships)
         named = changed.union(target for _, _, target in staging.relationships)
-        named.update(it.successor for of in staging.twins.values() for it in of if it.successor)
+        named.update(
+            twin_entry.successor
+            for of in staging.twins.values()
+            for twin_entry in of
+            if twin_entry.successor
+        )
         total = len(named) + len(staging.twins) + len(staging.relationships) + staging.sample_count
         note = counter(progress, "Comparing", total)
         models: Sequence[Model] = ()
@@ -255,7 +260,7 @@ class Planner:
         )
         if router.has_work:
             registered = await model_parents(PlainReads(self._session))
-            await router.find([*registered, *(it.id for it in new)], self._seconds)
+            await router.find([*registered, *(model.id for model in new)], self._seconds)
         new_twins = {twin_id: entries[twin_id] for twin_id in entries.keys() - existing.keys()}
         private = await self._find_private(comparison, _models_of(new_twins, model_ids))
         choices = self._request.choices
@@ -267,7 +272,7 @@ class Planner:
         async for twin_id, of_twin in _in_turns(entries.items(), note, len(staging.twins)):
             twins.add(twin_id, of_twin)
         for twin_id, of_twin in entries.items():
-            if retired := next((each for each in of_twin if each.retired), None):
+            if retired := next((twin_entry for twin_entry in of_twin if twin_entry.retired), None):
                 twins.add_retirement(twin_id, retired)
         relationships = RelationshipComparison(comparison)
         steps = designs.relationships(comparison, relationships)
@@ -287,14 +292,14 @@ class Planner:
             content = ContentComparison(client, comparison, choices, self._seconds)
             self._private_writes = await content.run()
         if self._staging.rights:
-            members = [each.name for each in agreed.members]
+            members = [member.name for member in agreed.members]
             await RightsComparison(client, comparison, members, self._seconds).run()
 
     async def _conclude(self, designs: Revisions, comparison: Comparison) -> None:
         designs.conclude(comparison)
-        for each in designs.revisions:
+        for revision in designs.revisions:
             terms = self._request.choices.attach_for, self._seconds
-            if file := await plan_attachment(self._client, comparison, each, *terms):
+            if file := await plan_attachment(self._client, comparison, revision, *terms):
                 self._files.append(file)
 
     async def _find_private(
@@ -334,7 +339,7 @@ class Planner:
         for series in staging.series.values():
             await samples.add(series)
         if private:
-            await private.conclude([each.name for each in state.consortium.members])
+            await private.conclude([member.name for member in state.consortium.members])
 
     async def _new_models(
         self, comparison: Comparison, models: Sequence[Model], agreed: Consortium
@@ -370,11 +375,11 @@ class Planner:
     def _implied_twins(self, comparison: Comparison) -> dict[str, list[TwinEntry]]:
         """Returns entries for the twins that are to be created although no file describes them."""
         staging, model = self._staging, self._request.model
-        wanted = [(it.twin_id, it.position, model) for it in staging.series.values()]
+        wanted = [(series.twin_id, series.position, model) for series in staging.series.values()]
         creates = self._request.choices.create_missing
         for (source, _, target), position in staging.relationships.items():
             ends = (it for it in (source, target) if creates or it in staging.stand_ins)
-            wanted += ((each, position, "") for each in ends)
+            wanted += ((end, position, "") for end in ends)
         implied: dict[str, list[TwinEntry]] = {}
         for twin_id, position, its_model in wanted:
             is_known = twin_id in staging.twins or twin_id in comparison.existing
@@ -388,7 +393,8 @@ class Planner:
             return
         with_samples = {twin_id for twin_id, _ in self._staging.series}
         is_untyped = not self._request.model and not with_samples.isdisjoint(twin_ids)
-        listed, hint = some([*map(twin_name, twin_ids)]), _UNTYPED if is_untyped else ""
+        listed = some([*map(twin_name, twin_ids)])
+        hint = _UNTYPED if is_untyped else ""
         comparison.notes.insert(0, f"not in the ledger yet, and created empty: {listed}{hint}")
 
     async def _model_ids(
@@ -401,7 +407,12 @@ class Planner:
             for entry in of_twin
             if is_free_label(entry.model) and entry.model != comparison.models.get(twin_id)
         }
-        stored = {it.model for of_twin in entries.values() for it in of_twin if it.has_stored_model}
+        stored = {
+            twin_entry.model
+            for of_twin in entries.values()
+            for twin_entry in of_twin
+            if twin_entry.has_stored_model
+        }
         free = labels if "*" in self._request.labels else {*self._request.labels, *stored}
         new_ids = [each.id for each in models]
         names = await self._writer.planner.resolver.names(labels - free, new_ids=new_ids)
@@ -442,22 +453,24 @@ def _models_of(
 
 def _has_properties(comparison: Comparison) -> bool:
     """Returns whether the files have values other than samples."""
-    entries = (it for each in comparison.staging.twins.values() for it in each)
-    return bool(comparison.staging.described) or any(it.reported or it.desired for it in entries)
+    entries = (entry for each in comparison.staging.twins.values() for entry in each)
+    return bool(comparison.staging.described) or any(
+        entry.reported or entry.desired for entry in entries
+    )
 
 
 def _model_writes(models: Sequence[Model], comparison: Comparison) -> Iterator[list[Write]]:
     for transaction in packed(models, comparison.limits):
         yield [
             Write(
-                it.SerializeToString(),
+                operation.SerializeToString(),
                 Cost(0, 0),
                 "models",
                 1,
                 (),
-                Position(it.register_model.model.id),
+                Position(operation.register_model.model.id),
             )
-            for it in transaction
+            for operation in transaction
         ]
 
 

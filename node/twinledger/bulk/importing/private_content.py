@@ -65,7 +65,8 @@ class ContentComparison:
 
     async def run(self) -> list[PrivateWrite]:
         """Returns the writes, and notes all else in the comparison."""
-        comparison, writes = self._comparison, []
+        comparison = self._comparison
+        writes = []
         seen: dict[tuple[str, str], bytes] = {}
         for entry in comparison.staging.private_entries:
             hashes = await _hashes(entry)
@@ -76,7 +77,7 @@ class ContentComparison:
                     writes.append(write)
             elif seen[entry.twin, entry.path] != hashes:
                 self._refuse(entry, _TWO_VERSIONS)
-        if readers := sorted({each for write in writes for each in write.readers}):
+        if readers := sorted({reader for write in writes for reader in write.readers}):
             comparison.notes.append(f"private values and files stay private, for {some(readers)}")
         if dropped := sorted(self._dropped_readers):
             comparison.notes.append(
@@ -88,7 +89,7 @@ class ContentComparison:
         comparison = self._comparison
         twin = whole(comparison.existing.get(entry.twin))
         contents = twin.contents if twin else ()
-        stored = next((each for each in contents if each.path == entry.path), None)
+        stored = next((content for content in contents if content.path == entry.path), None)
         if stored is not None and not await self._replaces(entry, hashes, stored):
             return None
         if obstacle := self._obstacle(entry, twin):
@@ -133,7 +134,7 @@ class ContentComparison:
             named = self._choices.readers or [f"member:{member_of(self._author)}"]
             return await self._stager.readers(named)
         own = member_of(self._author)
-        kept = {each for each in entry.readers if holders_of([each]) == {own}}
+        kept = {reader for reader in entry.readers if holders_of([reader]) == {own}}
         self._dropped_readers.update(set(entry.readers) - kept)
         if not kept or f"member:{own}" in kept:
             return await self._stager.readers(kept | {f"member:{own}"})

@@ -38,7 +38,9 @@ def read_sources(
     sources = list(sources)
     staging.has_only_archives = all(map(_is_archive, sources))
     with ExitStack() as copies, consenting(allow_implausible=staging.has_only_archives):
-        sensors, parts, renames = SensorNames(), SharedParts(), SensorRenames()
+        sensors = SensorNames()
+        parts = SharedParts()
+        renames = SensorRenames()
         checked: dict[CheckedSource, Options] = {}
         for each in sources:
             source, own = each if isinstance(each, SourceWithOptions) else (each, options)
@@ -53,13 +55,22 @@ def read_sources(
                 if error.code is not Code.FILE_AMBIGUOUS:
                     raise
                 inquiries = [
-                    inquire(it.trial, checked[it], error if it is current else None)
-                    for it in checked
+                    inquire(
+                        checked_source.trial,
+                        checked[checked_source],
+                        error if checked_source is current else None,
+                    )
+                    for checked_source in checked
                 ]
                 if (sensors.differ or parts.are_shared) and len(checked) > 1:
                     # Now the first file knows of the later ones.
-                    inquiries = [inquire(it.trial, checked[it]) for it in checked]
-                whole = ambiguity([it for each in inquiries for it in each.questions])
+                    inquiries = [
+                        inquire(checked_source.trial, checked[checked_source])
+                        for checked_source in checked
+                    ]
+                whole = ambiguity(
+                    [question for inquiry in inquiries for question in inquiry.questions]
+                )
                 whole.inquiries = inquiries
                 raise whole from None
         for note in renames.end():

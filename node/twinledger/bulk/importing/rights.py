@@ -74,9 +74,9 @@ class RightsComparison:
         """Compares all rights that have not expired."""
         comparison = self._comparison
         entries = [
-            each
-            for each in comparison.staging.rights
-            if in_force(each.right, comparison.compared_at_us)
+            right
+            for right in comparison.staging.rights
+            if in_force(right.right, comparison.compared_at_us)
         ]
         self._is_admin = await role_of(self._client) is Role.ADMIN
         await self._read_present(entries)
@@ -93,15 +93,18 @@ class RightsComparison:
         async def read(twin_id: str) -> None:
             policy = await reads.policy(twin_id, self._seconds)
             rights: list[Rule | SignOff] = [*policy.rules, *policy.sign_offs]
-            self._present |= {_key(twin_id, "", each): _terms(each) for each in rights}
+            self._present |= {_key(twin_id, "", right): _terms(right) for right in rights}
 
-        await for_each({each.twin for each in entries} & comparison.existing.keys(), read)
-        if Feature.FLEET_RIGHTS.is_in(comparison.protocol) and any(each.model for each in entries):
+        await for_each({entry.twin for entry in entries} & comparison.existing.keys(), read)
+        if Feature.FLEET_RIGHTS.is_in(comparison.protocol) and any(
+            entry.model for entry in entries
+        ):
             for rule in await reads.fleet_rules(self._own, self._seconds):
                 self._present[_key("", rule.model, rule)] = _terms(rule)
 
     def _add(self, entry: RightEntry) -> None:
-        comparison, where = self._comparison, _described(entry)
+        comparison = self._comparison
+        where = _described(entry)
         if self._present.get(_key(entry.twin, entry.model, entry.right)) == _terms(entry.right):
             comparison.present["rights"] += 1
             return
@@ -109,7 +112,8 @@ class RightsComparison:
         if right is None:
             comparison.refuse(entry.position, _OF_OTHER_OWNER, where)
             return
-        key, terms = _key(entry.twin, entry.model, right), _terms(right)
+        key = _key(entry.twin, entry.model, right)
+        terms = _terms(right)
         if key in self._seen:
             if self._seen[key] != terms:
                 comparison.refuse(entry.position, _TWO_RIGHTS, where)
@@ -143,7 +147,7 @@ class RightsComparison:
         if not self._is_admin or (existing is not None and existing.owner != self._own):
             return _NOT_ADMIN
         subjects = right.parties if isinstance(right, SignOff) else (right.subject,)
-        features = features_of(each.text for each in subjects)
+        features = features_of(subject.text for subject in subjects)
         if entry.model:
             features.add(Feature.FLEET_RIGHTS)
         if Permission.CORRECT in right.permissions:
@@ -193,7 +197,7 @@ def _key(twin_id: str, model: str, right: AnyRule | SignOff) -> Hashable:
 def _terms(right: AnyRule | SignOff) -> Hashable:
     common = int(right.permissions), right.expires_at_us
     if isinstance(right, SignOff):
-        return common, right.required, frozenset(each.text for each in right.parties)
+        return common, right.required, frozenset(party.text for party in right.parties)
     return common
 
 
@@ -205,10 +209,10 @@ def _described(entry: RightEntry) -> str:
 
 
 def _operation(entry: RightEntry, right: Rule | SignOff) -> Operation:
-    permissions = [each for each in Permission if each in right.permissions]
+    permissions = [permission for permission in Permission if permission in right.permissions]
     expiry = None if right.expires_at_us is None else Timestamp(right.expires_at_us)
     if isinstance(right, SignOff):
-        parties = [each.text for each in right.parties]
+        parties = [party.text for party in right.parties]
         sign_off = operations.sign_off(
             right.required, parties, permissions, path=right.path, expires_at=expiry
         )

@@ -43,11 +43,11 @@ def completed(step: Write, twin: Twin | None, comparison: Comparison) -> Write:
     if not operation.HasField("migrate_twin"):
         return step
     migration = operation.migrate_twin
-    values = {path_of(each): from_message(each.set) for each in migration.changes}
+    values = {path_of(change): from_message(change.set) for change in migration.changes}
     if twin is not None:
         for held in filter(is_from_rule, twin.properties):
             key = f"{held.section}/{held.path}"
-            is_replaced = any(overlap(key, each) for each in values)
+            is_replaced = any(overlap(key, value) for value in values)
             if not is_replaced and _fits(held, twin.model, migration.model, comparison.library):
                 values[key] = held.value
             elif key not in values:
@@ -63,7 +63,8 @@ def trials(comparison: Comparison) -> Iterator[list[Write | Batch]]:
 
     A step comes with its twin's earlier steps and latest samples, since rules may read those.
     """
-    paths, limits = defaultdict[str, list[Write]](list), comparison.limits
+    paths = defaultdict[str, list[Write]](list)
+    limits = comparison.limits
     latest = dict[tuple[str, str], tuple[int, Write]]()
     for stage, steps in comparison.stages:
         for step in steps:
@@ -71,7 +72,8 @@ def trials(comparison: Comparison) -> Iterator[list[Write | Batch]]:
             path = paths[step.twins[0]]
             path.append(completed(step, twin and _left_by(path, twin), comparison))
         own = [paths[each.twins[0]] for each in steps]
-        room, longest = Room.of(limits, per_block=PER_BLOCK), max(map(len, own), default=1)
+        room = Room.of(limits, per_block=PER_BLOCK)
+        longest = max(map(len, own), default=1)
         items = ((each[0].twins[0], total(it.cost for it in each), each) for each in own)
         for group in room._replace(operations=room.operations // longest).pack(items):
             yield [*chain(*group)]
@@ -79,11 +81,11 @@ def trials(comparison: Comparison) -> Iterator[list[Write | Batch]]:
             return
         packer = SamplePacker(comparison.staging, limits, stage)
         if samples := next(packer.transactions(in_turns=False), None):
-            twin_ids = sorted({each.twin_id for each in samples})
-            yield [*(it for each in twin_ids for it in paths[each]), *samples]
+            twin_ids = sorted({sample.twin_id for sample in samples})
+            yield [*(it for twin_id in twin_ids for it in paths[twin_id]), *samples]
         last = {
-            (it.twin_id, it.series): _last_sample(it, comparison)
-            for it in chain.from_iterable(packer.stretches())
+            (batch.twin_id, batch.series): _last_sample(batch, comparison)
+            for batch in chain.from_iterable(packer.stretches())
         }
         for key, (time_us, write) in last.items():
             if key in latest and latest[key][0] <= time_us:
@@ -95,7 +97,12 @@ def trials(comparison: Comparison) -> Iterator[list[Write | Batch]]:
 
 def _left_by(path: list[Write], twin: Twin) -> Twin:
     """Returns a twin without the properties that some steps delete."""
-    gone = {path_of(it) for each in path for it in each.message().migrate_twin.changes if it.delete}
+    gone = {
+        path_of(change)
+        for write in path
+        for change in write.message().migrate_twin.changes
+        if change.delete
+    }
     left = (it for it in twin.properties if f"{it.section}/{it.path}" not in gone)
     return replace(twin, properties=tuple(left))
 
@@ -115,7 +122,8 @@ def _last_sample(batch: Batch, comparison: Comparison) -> tuple[int, Write]:
 
 def _fits(held: Property, old_id: str, new_id: str, library: ModelLibrary) -> bool:
     """Returns whether a new model takes a value, in the unit that it has."""
-    old, new = library.get(old_id), library.get(new_id)
+    old = library.get(old_id)
+    new = library.get(new_id)
     if new and unit_at(new.parts, held.path) == unit_at(old.parts if old else {}, held.path):
         return new.takes(Slot(held.section.value), held.path, held.value)
     return False

@@ -59,7 +59,8 @@ class Route:
         """Adds to `swapped` from all samples of an hour, which have their stages."""
         first_stages: dict[int, int] = {}
         for index, stage in reversed([*enumerate(self.stages(series, hour))]):
-            time_us, turn = hour.times_us[index], len(self.models) if stage == PRESENT else stage
+            time_us = hour.times_us[index]
+            turn = len(self.models) if stage == PRESENT else stage
             if turn > first_stages.get(time_us, turn):
                 self.swapped.add((series, hour.files[index], hour.lines[index]))
             else:

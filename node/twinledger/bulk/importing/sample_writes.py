@@ -31,7 +31,9 @@ class _Sources(Sequence[Any]):
     """The file and line of each sample. Only a rejection needs a pair for each."""
 
     def __init__(self, names: Sequence[str], files: Sequence[int], lines: Sequence[int]) -> None:
-        self._names, self._files, self._lines = names, files, lines
+        self._names = names
+        self._files = files
+        self._lines = lines
 
     def __len__(self) -> int:
         return len(self._lines)
@@ -56,20 +58,28 @@ class SamplePacker(NamedTuple):
             if key not in self.staging.private:
                 by_twin[series.twin_id].append(series)
         for own in [*by_twin.values()][lane::lanes]:
-            columns = (self._runs(it, self.staging.spool.outgoing(it.number)) for it in own)
+            columns = (
+                self._runs(staged_series, self.staging.spool.outgoing(staged_series.number))
+                for staged_series in own
+            )
             for runs in in_hours(columns):
                 yield from stretches(runs, self.limits)
 
     def private_flushes(self, keep_days: int | None) -> Iterator[list[Run]]:
         """Yields the private hours of one retention, whole days together where they fit."""
-        staging, runs, count, day = self.staging, list[Run](), 0, 0
+        staging = self.staging
+        runs = list[Run]()
+        count = 0
+        day = 0
         private = (staging.series[key] for key in staging.private)
-        by_number = {each.number: each for each in private if each.keep_days == keep_days}
+        by_number = {series.number: series for series in private if series.keep_days == keep_days}
         for number, hour in staging.spool.outgoing_by_day(by_number):
-            previous, day = day, hour.times_us[0] // DAY_US
+            previous = day
+            day = hour.times_us[0] // DAY_US
             if runs and count + len(hour.lines) > _FLUSH_SAMPLES // (1 if day == previous else 8):
                 yield runs
-                runs, count = [], 0
+                runs = []
+                count = 0
             runs += self._runs(by_number[number], [hour])
             count += len(hour.lines)
         yield from filter(None, [runs])

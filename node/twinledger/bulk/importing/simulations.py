@@ -39,7 +39,9 @@ class Simulations:
     """Adds to a comparison the refusals and warnings that only a simulation shows."""
 
     def __init__(self, session: Session, writer: Writer, timeout_seconds: float | None) -> None:
-        self._session, self._writer, self._seconds = session, writer, timeout_seconds
+        self._session = session
+        self._writer = writer
+        self._seconds = timeout_seconds
 
     async def run(self, comparison: Comparison, models: Sequence[Write]) -> None:
         """Tries a finished comparison. `models` are the writes that register its models."""
@@ -62,17 +64,18 @@ class Simulations:
 
     async def _try_out(self, comparison: Comparison) -> None:
         """Simulates the first writes of each kind, for what only a node knows: rights and rules."""
-        limits, is_new = comparison.limits, comparison.models.keys() - comparison.existing.keys()
-        is_new.update(it.twins[0] for _, writes in comparison.stages for it in writes)
+        limits = comparison.limits
+        is_new = comparison.models.keys() - comparison.existing.keys()
+        is_new.update(write.twins[0] for _, writes in comparison.stages for write in writes)
         packer = SamplePacker(comparison.staging, limits)
         firsts: dict[object, list[Batch]] = {}
         for stretch in islice(packer.stretches(), _EXAMINED_MAX):
             firsts.setdefault(stretch[0].twin_id, stretch)
-            size = sum(each.cost.size for each in stretch)
+            size = sum(batch.cost.size for batch in stretch)
             if len(firsts) == _TRIED_MAX or size > limits.max_transaction_bytes // 100:
                 break
         creations = () if comparison.new["models"] else comparison.creations
-        changes = (each for each in comparison.changes if is_new.isdisjoint(each.twins))
+        changes = (change for change in comparison.changes if is_new.isdisjoint(change.twins))
         phases: list[Iterator[Sequence[Write | Batch]]] = [
             transactions_of(islice(comparison.firsts, _TRIED_MAX), limits),
             transactions_of(islice(creations, _TRIED_MAX), limits),
@@ -85,12 +88,13 @@ class Simulations:
             if rejection and rejection.code is not Code.RULE_TOO_COSTLY:  # that is sent in parts
                 _refuse(comparison, writes, rejection)
         for writes in (comparison.creations, comparison.changes):
-            built = [each for each in writes if not callable(each.operation)]
+            built = [write for write in writes if not callable(write.operation)]
             comparison.warnings += await self._doubts(built)
 
     async def _doubts(self, writes: Sequence[Write]) -> list[Finding]:
         """Returns the first few warnings about times, or raises what signing would, much later."""
-        doubted, now_us = dict[Finding, None](), self._session.time.now_us
+        doubted = dict[Finding, None]()
+        now_us = self._session.time.now_us
         for start in range(0, len(writes), _TURN):
             part = operations_of(writes[start : start + _TURN])
             check_operations(part, now_us)
@@ -132,7 +136,8 @@ class Simulations:
 
 def _refuse(comparison: Comparison, writes: Sequence[Write | Batch], rejection: Rejected) -> None:
     """Notes the write for which a simulation was rejected."""
-    position, detail = refused_position(writes, rejection), rejection.detail
+    position = refused_position(writes, rejection)
+    detail = rejection.detail
     if position is None:
         is_known = not isinstance(writes[0], Batch)
         index = (rejection.receipt.failed_operation or 0) if is_known else 0

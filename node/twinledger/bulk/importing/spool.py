@@ -87,7 +87,7 @@ class Spool:
 
     def add_outgoing(self, series: int, hours: Iterable[Hour]) -> None:
         """Adds samples that the ledger lacks."""
-        rows = ((series, each.times_us[0] // DAY_US, pickle.dumps(tuple(each))) for each in hours)
+        rows = ((series, hour.times_us[0] // DAY_US, pickle.dumps(tuple(hour))) for hour in hours)
         with _room_needed():
             self._database.executemany("INSERT INTO outgoing VALUES (?, ?, ?)", rows)
 

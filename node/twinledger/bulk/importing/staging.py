@@ -149,7 +149,8 @@ class Staging:
     """
 
     def __init__(self, limits: Limits, now_us: int, entries_max: int | None) -> None:
-        self._limits, self._entries_max = limits, entries_max or ENTRIES_MAX
+        self._limits = limits
+        self._entries_max = entries_max or ENTRIES_MAX
         self._latest_us = now_us + SAMPLE_LEAD_US_MAX
         self.naming: Naming = Naming(limits.max_path_depth)
         self.accounts: Accounts = Accounts()
@@ -199,7 +200,8 @@ class Staging:
     def remarks_only(self, now_us: int) -> "Staging":
         """Returns a new staging that has only this one's notes, counts and refusals."""
         other = Staging(self._limits, now_us, self._entries_max)
-        other.accounts, other.gaps = deepcopy(self.accounts), self.gaps
+        other.accounts = deepcopy(self.accounts)
+        other.gaps = self.gaps
         other.notes, other.losses = self.notes.copy(), self.losses.copy()
         for refusal in self.spool.refusals():
             other.add(refusal)
@@ -209,7 +211,9 @@ class Staging:
         """Returns the samples that corrections have taken out, and that must not come back."""
         start = self.revocable_reason
         return former_samples(
-            it for it in corrections if not (start and it.reason.startswith(start))
+            correction
+            for correction in corrections
+            if not (start and correction.reason.startswith(start))
         )
 
     def add(self, record: Record) -> None:
@@ -352,7 +356,8 @@ class Staging:
             key = self.naming.twin_id(run.twin), self.naming.path(run.series)
         except LedgerError as error:
             if run.lines:
-                position, count = Position(run.file, run.lines[0]), len(run.lines)
+                position = Position(run.file, run.lines[0])
+                count = len(run.lines)
                 detail = f"{error.detail}; all {count:,} samples from here"
                 cells = [run.twin, run.series]
                 self._refuse(Refusal(position, _cause_of_name(error), detail, cells), count)
@@ -461,7 +466,9 @@ def selected(hour: Hour, indexes: list[int]) -> Hour:
 
 def _part(run: SampleRun, indexes: list[int]) -> SampleRun:
     columns: list[Any] = [run.times_us, run.values, run.lines, run.texts]
-    times_us, values, lines, texts = (it and [it[index] for index in indexes] for it in columns)
+    times_us, values, lines, texts = (
+        column and [column[index] for index in indexes] for column in columns
+    )
     return replace(run, times_us=times_us, values=values, lines=lines, texts=texts)
 
 

@@ -29,7 +29,10 @@ class Columns:
     """
 
     def __init__(self, table: Table, first: Block, mapping: TableMapping, doubts: Doubts) -> None:
-        self._table, self._first, self._mapping, self._doubts = table, first, mapping, doubts
+        self._table = table
+        self._first = first
+        self._mapping = mapping
+        self._doubts = doubts
         self.free = dict.fromkeys(range(len(table.header)))
         self.ignored = ignored = [self.take(each, "--ignore") for each in mapping.ignore]
         self.notes = [f"columns left out: {table.labels(ignored)}"] if ignored else []
@@ -91,7 +94,8 @@ class Columns:
             self.notes.append(f"columns left out: {self._table.labels(self.free)}")
             self.free.clear()
         for index in [] if chosen else list(self.free):
-            name, cells = self._table.header[index], self.cells(index)
+            name = self._table.header[index]
+            cells = self.cells(index)
             is_counter = name in _COUNTERS or (index == 0 and _ROW_NUMBERS.fullmatch(name))
             if is_counter and index not in self._names and cells and all(map(str.isdecimal, cells)):
                 self.notes.append(f"column {index + 1} is taken for row numbers, and left out")
@@ -107,7 +111,9 @@ class Columns:
 
     def number_equal_names(self, names: dict[int, str]) -> None:
         """Adds its number to each column whose header an earlier one has too, or that has none."""
-        header, seen, changed = self._table.header, {""}, []
+        header = self._table.header
+        seen = {""}
+        changed = []
         for index, name in names.items() if any(header[it] for it in names) else ():
             if name in seen and name == header[index] and index not in self._names:
                 names[index] = f"{name} column {index + 1}".lstrip()
@@ -131,7 +137,8 @@ class Columns:
                 answers=[FileAnswer("call them by their numbers", {"header_row": 0}, is_safe=True)],
             )
             return
-        number, name = faulty[0] + 1, names[faulty[0]]
+        number = faulty[0] + 1
+        name = names[faulty[0]]
         problem = f"column {number} has no name"
         if name:
             problem = f"columns {seen[name] + 1} and {number} are both called {quoted(name)}"
@@ -153,7 +160,7 @@ class Columns:
             columns = self._first.columns
             texts = map(written, columns[index][: min(HEAD_ROWS, 50_000 // len(columns))])
             gaps = GAPS_AMONG_NUMBERS | {each.strip().lower() for each in self._mapping.gap}
-            self._cells[index] = [each for each in texts if each.lower() not in gaps]
+            self._cells[index] = [text for text in texts if text.lower() not in gaps]
         return self._cells[index]
 
     def mostly(self, test: Callable[[str], Any], among: Iterable[int]) -> list[int]:
@@ -168,7 +175,7 @@ class Columns:
 
 def column_in(table: Table, text: str) -> tuple[str, str]:
     """Splits COL=NAME, where both may contain "=". The name is empty if there is none."""
-    cuts = [len(text), *(each.start() for each in re.finditer("=", text))]
+    cuts = [len(text), *(match.start() for match in re.finditer("=", text))]
     cut = next((at for at in cuts if at and table.find(text[:at]) is not None), len(text))
     return text[:cut], text[cut + 1 :]
 

@@ -39,7 +39,10 @@ class Combination:
         readers: Mapping[str, Reader],
         mapping: TableMapping,
     ) -> None:
-        self._name, self._kind, self._readers, self._mapping = name, kind, readers, mapping
+        self._name = name
+        self._kind = kind
+        self._readers = readers
+        self._mapping = mapping
 
     def records(self, combine: str | None) -> Iterator[Record]:
         """Yields the records of all tables. Raises FILE_AMBIGUOUS if sensors might be mixed."""
@@ -84,7 +87,8 @@ class Combination:
         self, series: str, by_table: Mapping[str, tuple[int, int]], *, is_apart: bool
     ) -> None:
         """Files continue each other if their times do, and their names differ only in dates."""
-        kind, spans = self._kind, sorted((*it, key) for key, it in by_table.items())
+        kind = self._kind
+        spans = sorted((*it, key) for key, it in by_table.items())
         for earlier, later in pairwise(spans):
             is_one_name = _undated(*earlier).lower() == _undated(*later).lower()
             if kind == "table" and is_one_name and _continues(earlier, later):
@@ -95,7 +99,7 @@ class Combination:
             )
             if is_apart:
                 advice = f"if so, rename one; if not, import each with --{kind} NAME"
-                answers = only_answers(kind, ([it] for it in self._readers))
+                answers = only_answers(kind, ([reader] for reader in self._readers))
             else:
                 advice = (
                     f"add --combine apart to name each series after its {kind},"
@@ -103,7 +107,9 @@ class Combination:
                 )
                 apart = FileAnswer(f"each {kind} has its own series", {"combine": "apart"})
                 join = FileAnswer(f"the {kind}s are of the same sensors", {"combine": "join"})
-                is_alike = len({_undated(*earlier[:2], it).lower() for it in self._readers}) == 1
+                is_alike = (
+                    len({_undated(*earlier[:2], reader).lower() for reader in self._readers}) == 1
+                )
                 answers = [join, apart] if is_alike else [apart._replace(is_safe=True), join]
             question = FileQuestion.of((self._name, 0), problem, advice, answers)
             raise ambiguity([question._replace(options=("combine", kind))])
@@ -116,7 +122,11 @@ class Combination:
         try:
             yield from read_beside_others(table, self._readers, self._mapping, self._kind)
         except FileAmbiguous as error:
-            if any("start" in it.options for each in error.questions for it in each.answers):
+            if any(
+                "start" in answer.options
+                for question in error.questions
+                for answer in question.answers
+            ):
                 check_only_one(self._name, self._kind, self._readers, reason)
             raise
 
@@ -135,7 +145,7 @@ def table_label(table: str, *, has_serial: bool) -> str:
     keeps_year = not (has_serial or re.search(_MONTH, table.lower()))
     name = re.sub(
         _DATE.replace("YEAR", _ANY_YEAR),
-        lambda it: it[0] if keeps_year and re.fullmatch(_ANY_YEAR, it[0]) else "",
+        lambda match: match[0] if keeps_year and re.fullmatch(_ANY_YEAR, match[0]) else "",
         _stem(table),
     ).strip(" -_./")
     return name if name or has_serial else _stem(table)
@@ -156,8 +166,8 @@ def _undated(first_us: int, last_us: int, member: str) -> str:
     # A whole date may be that of the export, but a bare year must be one of the data.
     margin_us = _YEAR_US // 100
     own = range(1970 + (first_us - margin_us) // _YEAR_US, 1971 + (last_us + margin_us) // _YEAR_US)
-    others = {str(each) for each in years if each not in own}
+    others = {str(year) for year in years if year not in own}
     # In tank-03-2026, 03 is the tank's number unless the data is of March.
     middle = Timestamp((first_us + last_us) // 2).isoformat()
     others.update(it for it in re.findall(r"\d\d[-_.]\d{4}", member) if it[:2] != middle[5:7])
-    return re.sub(pattern, lambda it: it[0] if it[0] in others else "", _stem(member))
+    return re.sub(pattern, lambda match: match[0] if match[0] in others else "", _stem(member))

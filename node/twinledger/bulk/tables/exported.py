@@ -167,7 +167,8 @@ def exported_twins(table: Table) -> Iterator[Record]:
 
 
 def _twin(table: Table, block: Block, index: int) -> Iterator[Record]:
-    row, paths = block.row(index), table.header[len(EXPORTED_COLUMNS) :]
+    row = block.row(index)
+    paths = table.header[len(EXPORTED_COLUMNS) :]
     twin, model, _, retired, successor = map(name_in, row[1][: len(EXPORTED_COLUMNS)])
     if not twin:
         yield table.refusal(row, NO_ID)

@@ -151,7 +151,8 @@ class TableMapping:
         Raises:
             LedgerError: CONFIG_INVALID if the file cannot be written.
         """
-        tags, folder = self.tags and self.tags.resolve(), path.resolve().parent
+        tags = self.tags and self.tags.resolve()
+        folder = path.resolve().parent
         if tags and tags.is_relative_to(folder):
             tags = tags.relative_to(folder)
         replace_file(path, replace(self, tags=tags).to_toml())
@@ -176,7 +177,7 @@ class TableMapping:
     def sensor_renames(self) -> dict[str, Affixes]:
         """Returns the renames such as "north *=*", by their left sides."""
         matches = () if self.id else map(_SENSOR_RENAME.fullmatch, self.rename)
-        return {it[1]: Affixes((it[2],), it[3]) for it in matches if it}
+        return {match[1]: Affixes((match[2],), match[3]) for match in matches if match}
 
     def without_sensor_renames(self) -> "TableMapping":
         """Returns the options for the reader of one table."""
@@ -205,7 +206,7 @@ class TableMapping:
 
 
 _DEFAULTS: Final = {
-    each.name: each.default for each in fields(TableMapping) if each.name != "profile_zone"
+    field.name: field.default for field in fields(TableMapping) if field.name != "profile_zone"
 }
 TABLE_OPTIONS: Final = frozenset(_DEFAULTS)
 
@@ -215,11 +216,13 @@ def _converted(key: str, value: object) -> Any:
         if isinstance(value, Mapping) and key in ("column", "relate", "rename", "unit", "convert"):
             return tuple(f"{_text(key, left)}={_text(key, it)}" for left, it in value.items())
         items = value if isinstance(value, list | tuple | set | frozenset) else [value]
-        return tuple(_text(key, each) for each in items)
+        return tuple(_text(key, item) for item in items)
     if key == "strip_units":
-        is_valid, expected = isinstance(value, bool), "true or false"
+        is_valid = isinstance(value, bool)
+        expected = "true or false"
     elif key == "header_row":
-        is_valid, expected = type(value) is int and value >= 0, "a row's number, or 0 for none"
+        is_valid = type(value) is int and value >= 0
+        expected = "a row's number, or 0 for none"
     elif key == "tags":
         if isinstance(value, str | os.PathLike):
             return Path(value)

@@ -48,14 +48,16 @@ class Members:
 
     def __init__(self, path: Path, name: str, mapping: TableMapping, scratch: Scratch) -> None:
         """Raises FILE_UNREADABLE, FILE_TOO_LARGE, or BAD_REQUEST for an option."""
-        self._name, self._scratch, self._combine = name, scratch, mapping.combine
+        self._name = name
+        self._scratch = scratch
+        self._combine = mapping.combine
         of_sheets = mapping.combine if mapping.sheet == ALL_SHEETS else None
         self.mapping = replace(mapping, table=(), combine=of_sheets)
         self._left_out: dict[str, list[str]] = {}
         self._patterns = mapping.table
         with errors_naming(Path(name), Code.FILE_UNREADABLE):
             files = self._in_folder(path) if paths.is_dir(path) else self._unpacked(path, "", 0)
-            self.tables = sorted(files, key=lambda each: each.name)
+            self.tables = sorted(files, key=lambda member: member.name)
             self._choose()
 
     def name_of(self, member: str) -> str:
@@ -69,14 +71,16 @@ class Members:
 
     def only_table(self) -> Member:
         """Returns the table for a reader that takes one, or raises FILE_AMBIGUOUS."""
-        check_only_one(self._name, "table", (each.name for each in self.tables))
+        check_only_one(self._name, "table", (table.name for table in self.tables))
         return self.tables[0]
 
     def records(
         self, read: Callable[[Path, str, TableMapping], Iterator[Record]]
     ) -> Iterator[Record]:
         """Yields the records of all tables. Raises FILE_AMBIGUOUS if sensors might be mixed."""
-        readers = {it.name: partial(read, it.path, self.name_of(it.name)) for it in self.tables}
+        readers = {
+            table.name: partial(read, table.path, self.name_of(table.name)) for table in self.tables
+        }
         if all(map(_has_plugin, self.tables)):
             for reader in readers.values():
                 yield from reader(self.mapping)
@@ -107,7 +111,7 @@ class Members:
     def _unpacked(self, path: Path | None, member: str, depth: int) -> Iterator[Member]:
         name = self.name_of(member)
         parts = PurePosixPath(member).parts  # Excel's lock of an open file begins with ~$
-        if path is None or any(is_of_a_tool(it) or it.startswith("~$") for it in parts):
+        if path is None or any(is_of_a_tool(part) or part.startswith("~$") for part in parts):
             self._leave_out(member, _OF_TOOLS if path else "are links")
             return
         if depth > _DEPTH_MAX:
@@ -128,7 +132,7 @@ class Members:
             yield Member(member, path, form)
 
     def _choose(self) -> None:
-        names = Counter(each.name for each in self.tables)
+        names = Counter(table.name for table in self.tables)
         if not names:
             raise LedgerError(Code.FILE_UNREADABLE, f"{self._name} has no tables and no DTDL files")
         if twice := [name for name, count in names.items() if count > 1]:
@@ -140,35 +144,35 @@ class Members:
         if {"manifest.json", "twins.jsonl"} <= {PurePosixPath(each).name for each in names}:
             detail = f"{self._name} holds an archive of twinledger; import that on its own"
             raise LedgerError(Code.FILE_UNREADABLE, f"{detail}, as the export wrote it")
-        others = (it for it in self.tables if not isinstance(it.format, Unread))
+        others = (table for table in self.tables if not isinstance(table.format, Unread))
         if any(map(_has_plugin, self.tables)) and all(map(self._describes, others)):
             self._keep(_has_plugin, "have another format")
             return
-        if len(names) > 1 and all(isinstance(each.format, Unread) for each in self.tables):
+        if len(names) > 1 and all(isinstance(table.format, Unread) for table in self.tables):
             detail = f"{self._name} has no tables and no DTDL files, only"
             files = listed(map(_label, self.tables))
             raise LedgerError(Code.FILE_UNREADABLE, f"{detail} {files}; name a file to import it")
-        self._keep(lambda it: not isinstance(it.format, Unread), "are no tables")
-        self._keep(lambda it: not self._describes(it), "only describe the data")
+        self._keep(lambda member: not isinstance(member.format, Unread), "are no tables")
+        self._keep(lambda member: not self._describes(member), "only describe the data")
         key = self.mapping.id or self.mapping.source_column
         self._keep(self._holds_data, f"have no column {quoted(key)}" if key else "have no samples")
 
     def _choose_named(self, names: list[str]) -> None:
         chosen: set[str] = set()
         for pattern in self._patterns:
-            matches = [it for it in names if it == pattern] or [
+            matches = [name for name in names if name == pattern] or [
                 it for it in names if fnmatchcase(it, pattern) or fnmatchcase(it, f"*/{pattern}")
             ]
             if not matches:
                 detail = f"{self._name} has no file {quoted(pattern)} for --table; it has"
                 raise LedgerError(Code.BAD_REQUEST, f"{detail} {listed(map(argument, names))}")
             chosen.update(matches)
-        self._keep(lambda it: it.name in chosen, "are not chosen")
+        self._keep(lambda member: member.name in chosen, "are not chosen")
 
     def _keep(self, is_wanted: Callable[[Member], bool], cause: str) -> None:
         """Leaves out the other files. If none would be left, their reader says what is wrong."""
         if len(self.tables) > 1 and (kept := dict.fromkeys(filter(is_wanted, self.tables))):
-            if others := [_label(each) for each in self.tables if each not in kept]:
+            if others := [_label(table) for table in self.tables if table not in kept]:
                 self._left_out[cause] = others
             self.tables = list(kept)
 
@@ -180,7 +184,8 @@ class Members:
             return True
         if member.format is not FileKind.TEXT:
             return has_sheet_of_data(member.path, self.name_of(member.name), self.mapping)
-        key, given = self.mapping.id or self.mapping.source_column, self.mapping.separator or ""
+        key = self.mapping.id or self.mapping.source_column
+        given = self.mapping.separator or ""
         if key and (given or not re.fullmatch(r"[\w .#/-]+", key, re.ASCII)):
             return True  # only the reader can find such a column
         return holds_data(self._first_rows(member), self.mapping)
@@ -199,7 +204,8 @@ class Members:
         """Splits the start of a text roughly, without any question."""
         with member.path.open(encoding=unicode_form(member.path), errors="replace") as file:
             text = re.sub("[\0\"'=]", "", file.read(_START_CHARACTERS))
-        key, given = self.mapping.id or self.mapping.source_column, self.mapping.separator or ""
+        key = self.mapping.id or self.mapping.source_column
+        given = self.mapping.separator or ""
         for line in text.splitlines():
             cells = re.split(re.escape(given) if len(given) == 1 else "[,;|\t]", line)
             yield cells if key or cells[1:] else line.split()

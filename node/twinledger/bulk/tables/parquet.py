@@ -36,11 +36,11 @@ def open_parquet(path: Path, name: str) -> Table:
         check_width(name, file.metadata.num_columns)
         schema, metadata = file.schema_arrow, file.metadata
         fixed_bytes = sum(
-            it.type.byte_width for it in schema if pa.types.is_fixed_size_binary(it.type)
+            field.type.byte_width for field in schema if pa.types.is_fixed_size_binary(field.type)
         )
         _check_size(name, metadata, fixed_bytes, path.stat().st_size)
         groups = map(metadata.row_group, range(metadata.num_row_groups))
-        row_bytes_max = max([1, *(each.total_byte_size for each in groups)]) + fixed_bytes
+        row_bytes_max = max([1, *(group.total_byte_size for group in groups)]) + fixed_bytes
 
     def read(names: list[str], rows: int, dictionaries: list[str] | None) -> Iterator[Any]:
         with pq.ParquetFile(
@@ -49,7 +49,8 @@ def open_parquet(path: Path, name: str) -> Table:
             yield from file.iter_batches(max(1, rows), columns=names, use_threads=False)
 
     def batches(names: list[str], rows: int) -> Iterator[Any]:
-        rows, done = min(rows, _BLOCK_BYTES_MAX // max(1, fixed_bytes)), 0
+        rows = min(rows, _BLOCK_BYTES_MAX // max(1, fixed_bytes))
+        done = 0
         try:
             # As dictionaries, texts can be measured before they are repeated in memory.
             for batch in read(names, rows, names):
@@ -69,15 +70,20 @@ def open_parquet(path: Path, name: str) -> Table:
 
 def _joined(batches: Iterable[Any], rows: int, skipped: int) -> Iterator[Any]:
     """Joins small batches until they have these rows or too many bytes, after skipping some."""
-    parts, count, size = [], 0, 0
+    parts = []
+    count = 0
+    size = 0
     for batch in batches:
         part = batch.slice(min(skipped, batch.num_rows))
         skipped = max(0, skipped - batch.num_rows)
         parts.append(part)
-        count, size = count + part.num_rows, size + part.nbytes
+        count = count + part.num_rows
+        size = size + part.nbytes
         if count >= rows or size > _BLOCK_BYTES_MAX:
             yield from pa.Table.from_batches(parts).combine_chunks().to_batches()
-            parts, count, size = [], 0, 0
+            parts = []
+            count = 0
+            size = 0
     if count:
         yield from pa.Table.from_batches(parts).combine_chunks().to_batches()
 
@@ -86,15 +92,15 @@ def open_arrow(content: Any, name: str) -> Table:
     """Opens a table or a batch that is in memory."""
     whole = pa.table(content)
     check_width(name, whole.num_columns)
-    flat = whole.select([i for i, each in enumerate(whole.schema) if _is_flat(each.type)])
+    flat = whole.select([i for i, field in enumerate(whole.schema) if _is_flat(field.type)])
     return _table(name, whole.schema, lambda _, rows: flat.to_batches(rows))
 
 
 def _check_size(name: str, metadata: Any, fixed_bytes: int, file_bytes: int) -> None:
     groups = [metadata.row_group(each) for each in range(metadata.num_row_groups)]
-    rows = max(metadata.num_rows, sum(each.num_rows for each in groups))
+    rows = max(metadata.num_rows, sum(group.num_rows for group in groups))
     # Not by column: pyarrow aborts the process when it describes a damaged one.
-    unpacked_bytes = max(sum(each.total_byte_size for each in groups), rows * fixed_bytes)
+    unpacked_bytes = max(sum(group.total_byte_size for group in groups), rows * fixed_bytes)
     for size, allowed, unit in (
         (rows * metadata.num_columns, CELLS_ALLOWED, "cells"),
         (unpacked_bytes, UNPACKED_BYTES_ALLOWED, "bytes"),
@@ -163,7 +169,7 @@ def _cells(column: Any) -> list[Any]:
     if pa.types.is_floating(column.type):
         column = pc.if_else(pc.is_nan(column), None, column)
     cells: list[Any] = column.to_pylist()
-    return ["" if each is None else each for each in cells] if column.null_count else cells
+    return ["" if cell is None else cell for cell in cells] if column.null_count else cells
 
 
 @contextmanager

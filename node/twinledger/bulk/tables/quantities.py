@@ -61,10 +61,10 @@ class Quantities:
         self._adds = bool(columns)
         if not mapping.sum:
             columns = [it for it in names if is_quantity(table.header[it])]
-        if others := [each for each in columns if each not in names]:
+        if others := [column for column in columns if column not in names]:
             detail = f"{table.name}: --sum names {table.labels(others)}, which is not imported"
             raise LedgerError(Code.BAD_REQUEST, detail)
-        self._columns = {names[each]: each for each in columns}
+        self._columns = {names[column]: column for column in columns}
         words = map(folded, (*table.header, *(name for name, _ in relations)))
         self._is_parts_list = any(map(_OF_PARTS_LISTS.search, words))
         # Any other register repeats a twin's row only to name a further target.
@@ -79,7 +79,8 @@ class Quantities:
     def _watched(self, records: Iterator[Record]) -> Iterator[Record]:
         """Asks about equal quantities. Different ones are a conflict, so they cannot vanish."""
         lines: dict[tuple[_Key, float, str], int] = {}
-        targets_in, note = self._cells_by_line(self._targets), ""
+        targets_in = self._cells_by_line(self._targets)
+        note = ""
         for record in records:
             for key, value, line in self._in(record, len(lines)):
                 is_number = type(value) in (int, float) and value
@@ -103,7 +104,8 @@ class Quantities:
         return lambda line: texts.get(line, "")
 
     def _unit_columns(self) -> list[int]:
-        summed, cells = self._columns.values(), first_block(self._table).columns
+        summed = self._columns.values()
+        cells = first_block(self._table).columns
         return [
             index
             for index, header in enumerate(self._table.header)
@@ -113,8 +115,9 @@ class Quantities:
         ]
 
     def _ask(self, key: _Key, first: int, line: int) -> None:
-        table, columns = self._table, self._columns.values()
-        options = " ".join(f"--sum {table.label(each)}" for each in columns)
+        table = self._table
+        columns = self._columns.values()
+        options = " ".join(f"--sum {table.label(column)}" for column in columns)
         self._doubts.add(
             f"{quoted(' '.join(key[0]))} repeats line {first}, and its {quoted(key[1])} may count"
             f" twice or once: add {options} or --sum none",
@@ -130,7 +133,8 @@ class Quantities:
     def _with_totals(self, read: Callable[[], Iterator[Record]]) -> Iterator[Record]:
         totals: dict[_Key, Any] = {}
         repeated = set[_Key]()
-        units, unit_in = dict[_Key, str](), self._cells_by_line(self._unit_columns())
+        units = dict[_Key, str]()
+        unit_in = self._cells_by_line(self._unit_columns())
         for record in read():
             for key, value, line in self._in(record, len(totals)):
                 if units.setdefault(key, unit := unit_in(line)).lower() != unit.lower():
@@ -168,7 +172,9 @@ class Quantities:
             return []
         names, values = _names_and_values(record)
         line = record.position.line
-        return [((names, it), values[it], line) for it in self._columns if it in values]
+        return [
+            ((names, column), values[column], line) for column in self._columns if column in values
+        ]
 
 
 def counted_parts(

@@ -115,7 +115,7 @@ def _open_packed(path: Path, name: str, mapping: TableMapping) -> Table:
         member = package.only_table()
         table = open_table(member.path, package.name_of(member.name), package.mapping)
         on_error.pop_all()
-    table.notes += (f"left out: {each.what}" for each in package.losses())
+    table.notes += (f"left out: {loss.what}" for loss in package.losses())
     table.blocks = scratch.kept_for(table.blocks)
     return table
 

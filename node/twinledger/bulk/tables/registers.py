@@ -166,9 +166,9 @@ class RegisterReader:
             return NO_ID
         if name != name_in(name):
             return None
-        others = (written(it[index]) for i, it in enumerate(block.columns) if i != self._id)
+        others = (written(column[index]) for i, column in enumerate(block.columns) if i != self._id)
         if _GROUP_TOTAL.fullmatch(name):
-            is_data = any(each and kind_of(each) is not Kind.NUMBER for each in others)
+            is_data = any(other and kind_of(other) is not Kind.NUMBER for other in others)
         else:
             is_data = not _FOOTER.match(name) or any(others)
         is_data = is_data and not _TOTAL.fullmatch(name) and name != self._table.header[self._id]
@@ -191,7 +191,8 @@ class RegisterReader:
             model = self._names.one(cells[self._model])
             is_known = bool(model) and written(cells[self._model]) in self._models
             is_in_place = is_known and self._id <= self._model + 1
-        position, twin = Position(self._table.name, line), self._names.one(cells[self._id])
+        position = Position(self._table.name, line)
+        twin = self._names.one(cells[self._id])
         entry = TwinEntry(position, twin, model, is_from_table=True)
         return RefusedTwin(entry) if twin and is_in_place else None
 
@@ -209,9 +210,11 @@ class RegisterReader:
             text = "" if index is None else written(cells[index])
             if index is not None and SHEET_ERROR.fullmatch(text) and text not in self._mapping.gap:
                 faults[index] = ERROR_CELL
-        position, twin = Position(table.name, line), self._names.one(cells[self._id])
+        position = Position(table.name, line)
+        twin = self._names.one(cells[self._id])
         model = "" if self._model is None else self._names.one(cells[self._model])
-        model, units = model or self._mapping.model or "", self._properties.units
+        model = model or self._mapping.model or ""
+        units = self._properties.units
         for index, cause in faults.items():
             refusal = table.refusal(row, cause, f"{quoted(cells[index])} in {table.label(index)}")
             yield refusal._replace(cell=written(cells[index]), column=table.reference(index))
@@ -244,7 +247,9 @@ class _PropertyColumns:
         doubts: Doubts,
         blocks: Callable[[], Iterator[Block]],
     ) -> None:
-        self._table, self._names, self._blocks = table, names, blocks
+        self._table = table
+        self._names = names
+        self._blocks = blocks
         self._forced = self._by_column("--number", dict.fromkeys(mapping.number, Kind.NUMBER))
         self._forced |= self._by_column("--text", dict.fromkeys(mapping.text, Kind.WORD))
         self._given_units = self._by_column("--unit", mapping.units())
@@ -270,7 +275,7 @@ class _PropertyColumns:
 
     def _all_cells(self) -> Iterator[tuple[int, Sequence[int], Sequence[Any]]]:
         for block in self._blocks():
-            yield from ((each, block.lines, block.columns[each]) for each in self._names)
+            yield from ((name, block.lines, block.columns[name]) for name in self._names)
 
     def read(self, block: Block) -> Iterator[dict[int, Any]]:
         """Yields the values of each row by column. A value may be a `Fault`."""
@@ -287,8 +292,8 @@ class _PropertyColumns:
 
     def _column(self, index: int, cells: Sequence[Any]) -> list[Any]:
         is_typed = self._table.has_typed_columns and index not in self._forced
-        if is_typed and all(type(each) is str for each in cells):
-            return [each or GAP for each in cells]
+        if is_typed and all(type(cell) is str for cell in cells):
+            return [cell or GAP for cell in cells]
         return self.reader.read(index, cells)[0]
 
     def named(
@@ -325,21 +330,24 @@ def relationship_records(table: Table, mapping: TableMapping) -> Iterator[Record
     kind = columns.take_optional(mapping.name_column, "--name-column")
     if kind is None and not mapping.relationship:
         kind = _column_of_names(table, columns, doubts)
-    names, example = _Names(table, mapping, doubts), None
+    names = _Names(table, mapping, doubts)
+    example = None
     columns.check_names(chosen := columns.take_chosen())
     described = _PropertyColumns(table, mapping, chosen, doubts, table.blocks)
 
     def row(block: Block, by_column: list[dict[int, Any]], index: int) -> Iterator[Record]:
         line, cells = block.row(index)
         values, spelled = described.named(by_column[index], cells)
-        start, targets = names.one(cells[source]), names.targets(cells[target], line)
+        start = names.one(cells[source])
+        targets = names.targets(cells[target], line)
         name = ("" if kind is None else names.one(cells[kind])) or mapping.relationship
         if not (start and name and targets):
             yield table.refusal((line, cells), INCOMPLETE)
         elif faults := [key for key, value in values.items() if type(value) is Fault]:
             yield table.refusal((line, cells), values[faults[0]].cause, quoted(faults[0]))
         else:
-            position, rest = Position(table.name, line), (bool(values), described.units, spelled)
+            position = Position(table.name, line)
+            rest = (bool(values), described.units, spelled)
             yield from (
                 RelationshipEntry(position, start, name, it, values, *rest) for it in targets
             )

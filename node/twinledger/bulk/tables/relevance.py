@@ -44,7 +44,8 @@ def is_log(rows: Iterable[Sequence[str]]) -> bool:
     """Returns whether rows are samples, unlike a text with dates or a list of periods."""
     count = leading = inner = 0
     for row in filter(None, islice(rows, _ROWS_EXAMINED)):
-        count, forms = count + 1, Shape((0, row)).forms
+        count = count + 1
+        forms = Shape((0, row)).forms
         times = [i for i, form in enumerate(forms) if form in (TIME, NUMERIC_TIME)]
         if times and row[1:] and (NUMBER in forms or TIME_OF_DAY in forms or ":" in row[times[0]]):
             leading += times[0] == 0
@@ -69,7 +70,7 @@ def holds_data(rows: Iterable[Sequence[object]], mapping: TableMapping) -> bool:
         elif len(cells) > 1:
             if _is_time(cells[0]) or is_exported_register(cells) or names_relationships(cells):
                 return True
-            numbers = [form_of(each) not in WORD + EMPTY for each in cells]
+            numbers = [form_of(cell) not in WORD + EMPTY for cell in cells]
             has_time = any(map(_is_time, cells)) and (numbers[0] or bool(cells[2:]))
             are_timed.append(has_time or (numbers[0] and any(numbers[1:])))
     # Titles may be many, so it is enough if most rows from some row on have times.

@@ -49,7 +49,8 @@ class SampleRows:
         if dropped:
             used = lines & {line for i, line in enumerate(block.lines) if i not in dropped}
         yield Tally(Item.ROWS, Fate.WITH_DATA, len(used))
-        count, unused = len(block.lines), dict[int, Fate]()
+        count = len(block.lines)
+        unused = dict[int, Fate]()
         for index, fate in dropped.items():
             if (line := block.lines[index]) in lines and line not in used:
                 unused[line], count = fate, count - 1

@@ -71,7 +71,7 @@ class SensorRenames:
         for (_, series), spans in self._spans.items():
             for earlier, later in pairwise(sorted(spans.values())):
                 if later.first_us < earlier.last_us or "" in spans:
-                    both = " and ".join(quoted(it.owner or series) for it in (earlier, later))
+                    both = " and ".join(quoted(span.owner or series) for span in (earlier, later))
                     detail = (
                         f"the import would mix {both} in the series {quoted(series)}: give them"
                         " different names, or import each on its own if they are of one sensor"
@@ -85,7 +85,9 @@ class _Namer:
     """Names the series of one source."""
 
     def __init__(self, path: str, mapping: TableMapping) -> None:
-        self._path, self._mapping, self._rules = path, mapping, mapping.sensor_renames()
+        self._path = path
+        self._mapping = mapping
+        self._rules = mapping.sensor_renames()
         self._taken = {*map(str, self._rules.values())}
         self._former = lru_cache(4096)(self._shorter)
         self._by_table = lru_cache(4096)(self._with_table)
@@ -94,7 +96,8 @@ class _Namer:
         self, file: str, series: str, affixes: Affixes, sensor: _Sensor, origin: Origin
     ) -> _Names:
         """A sensor that comes alone gets the names that the renames give it beside the others."""
-        bare, combine = affixes.inside(series), self._mapping.combine
+        bare = affixes.inside(series)
+        combine = self._mapping.combine
         own, by_table = self._by_table(file, affixes, sensor, origin)
         forms = [it for each in by_table for it in (*_with_sensor(each, bare, sensor), each)]
         forms = [own] if combine == "join" else forms
@@ -104,7 +107,8 @@ class _Namer:
         with_sensor = None if combine else _of_only_sensor(own, bare, sensor, origin)
         if self._rules and str(own) in self._taken and combine != "join":
             fallback = by_table[0] if combine else own
-            own, with_sensor = with_sensor or (*_with_sensor(own, bare, sensor), fallback)[0], None
+            own = with_sensor or (*_with_sensor(own, bare, sensor), fallback)[0]
+            with_sensor = None
         named = ((it.around(bare), it) for it in forms if it not in (own, affixes))
         fuller = tuple(it for it in named if it[0] not in origin.headers)
         return _Names(own.around(bare), own, self._former(own), fuller, with_sensor)
@@ -113,12 +117,14 @@ class _Namer:
         self, file: str, affixes: Affixes, sensor: _Sensor, origin: Origin
     ) -> tuple[Affixes, list[Affixes]]:
         """Returns the affixes to use, and all with serial number, file or sheet, fullest first."""
-        serial, label = dict(sensor).get("", ""), origin.label
+        serial = dict(sensor).get("", "")
+        label = origin.label
         is_loose = file == self._path or file.startswith(f"{self._path}, sheet ")
         if is_loose and file != "<stdin>":
             label = table_label(PurePath(self._path).name, has_serial=bool(serial))
         texts = [it and it + end for it, end in ((serial, "/"), (label, " "), (origin.sheet, " "))]
-        rest, choices = affixes.before, list[tuple[str, ...]]()
+        rest = affixes.before
+        choices = list[tuple[str, ...]]()
         for text in texts:
             is_there = rest[:1] == (text,)
             choices.append((text,) if is_there or not text else (text, ""))
@@ -132,7 +138,9 @@ class _Namer:
         """Returns the affixes without some of their texts, and what the renames make of these."""
         before, after = affixes.before, affixes.after
         choices = islice(product((True, False), repeat=len(before)), _FORMS_MAX)
-        forms = [Affixes((*compress(before, it),), end) for it in choices for end in (after, "")]
+        forms = [
+            Affixes((*compress(before, choice),), end) for choice in choices for end in (after, "")
+        ]
         forms += [NO_AFFIXES, *(self._rules[it] for it in map(str, forms) if it in self._rules)]
         return tuple({str(it): it for it in forms if str(it) != str(affixes)}.values())
 
@@ -155,6 +163,6 @@ def _with_sensor(affixes: Affixes, bare: str, sensor: _Sensor) -> list[Affixes]:
             groups=affixes.groups + len(each),
             implied=bare if VALUE.fullmatch(words(bare)) else "",
         )
-        for each in (cells, *([it] for it in cells if cells[1:]))
+        for each in (cells, *([cell] for cell in cells if cells[1:]))
         if each
     ]

@@ -23,7 +23,8 @@ class CheckedSource:
         key: Hashable = read
         self._path = str(getattr(source, "name", "")) if hasattr(source, "readinto") else ""
         if isinstance(source, str | os.PathLike):
-            self._path, key = str(Path(source)), os.path.realpath(source)
+            self._path = str(Path(source))
+            key = os.path.realpath(source)
         self._read = partial(sensors.checked, partial(parts.checked, key, read))
 
     def records(self, mapping: TableMapping, renames: SensorRenames) -> Iterator[Record]:

@@ -95,7 +95,9 @@ class TypeRules:
     def __init__(
         self, table: Table, style: Style, doubts: Doubts, mark: str | None, *, strips_units: bool
     ) -> None:
-        self._table, self._style, self._doubts = table, style, doubts
+        self._table = table
+        self._style = style
+        self._doubts = doubts
         self._mark, self._strips_units = mark, strips_units
         self.padded: dict[str, None] = {}
         """The subjects whose first zeros are taken for padding."""
@@ -125,7 +127,8 @@ class TypeRules:
 
     def kind(self, subject: Subject, survey: Survey) -> Kind:
         """Returns the kind of all values of a subject."""
-        numbers, booleans = survey.counts[Kind.NUMBER], survey.counts[Kind.BOOLEAN]
+        numbers = survey.counts[Kind.NUMBER]
+        booleans = survey.counts[Kind.BOOLEAN]
         words = survey.counts[Kind.WORD]
         if subject.forced or self._is_meant_as_text(subject, survey):
             return subject.forced or Kind.WORD
@@ -226,7 +229,8 @@ class TypeRules:
             return subject.unit
         if others := [it for it in survey.units if conversion(it, unit) is not SAME]:
             (line, other), choice = survey.units[others[0]], f"{subject.name or '*'}={unit}"
-            advice, answers = f"convert them in the file, or add {text}", [as_text]
+            advice = f"convert them in the file, or add {text}"
+            answers = [as_text]
             if can_convert and self._style is not Style.REGISTER:
                 advice = f"add --convert {argument(choice)} or {text}"
                 answers.insert(
@@ -298,12 +302,15 @@ def _is_serial(subject: Subject, survey: Survey) -> bool:
 def _is_position(subject: Subject, survey: Survey) -> bool:
     """The W after a longitude is no watt, and a bare number would lose its sign."""
     is_named = re.search(r"(?i)\b(lat|lon|breite|länge)", subject.name.replace("_", " "))
-    return bool(survey.units and is_named) and {it.lstrip("°") for it in survey.units} <= {*"NSEWO"}
+    return bool(survey.units and is_named) and {unit.lstrip("°") for unit in survey.units} <= {
+        *"NSEWO"
+    }
 
 
 def _mark_answers(cell: str, marks: str) -> list[FileAnswer]:
     """Returns an answer for each decimal mark, with what it makes of a cell."""
-    numeral, answers = numeral_of(cell.strip()), []
+    numeral = numeral_of(cell.strip())
+    answers = []
     for mark in dict.fromkeys(marks):
         name = "point" if mark == "." else "comma"
         result = f", which gives {numeral.value(mark)}" if numeral and mark in numeral.marks else ""

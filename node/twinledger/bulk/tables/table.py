@@ -55,12 +55,12 @@ class Block(NamedTuple):
 
     def only(self, keep: Sequence[bool]) -> "Block":
         """Returns the rows for which `keep` is true."""
-        columns = [list(compress(each, keep)) for each in self.columns]
+        columns = [list(compress(column, keep)) for column in self.columns]
         return Block(list(compress(self.lines, keep)), columns, self.misfits, self.remarks)
 
     def row(self, index: int) -> Row:
         """Returns one row."""
-        return self.lines[index], [each[index] for each in self.columns]
+        return self.lines[index], [column[index] for column in self.columns]
 
 
 @dataclass(slots=True)
@@ -106,7 +106,7 @@ class Table:
     @property
     def general_titles(self) -> list[str]:
         """The titles whose units may be those of any column."""
-        return [each for each in self.titles if each not in self.group_titles]
+        return [title for title in self.titles if title not in self.group_titles]
 
     def find(self, wanted: str) -> int | None:
         """Returns the index of a column that is given by its header or its number, if it exists.
@@ -118,7 +118,7 @@ class Table:
             i for i, each in enumerate(self.header) if each and folded(each) == folded(wanted)
         ]
         if len(matches) > 1:
-            numbers = listed(str(each + 1) for each in matches)
+            numbers = listed(str(match + 1) for match in matches)
             detail = f"{self.name}: the columns {numbers} are all called {quoted(wanted)}"
             raise LedgerError(Code.FILE_AMBIGUOUS, f"{detail}; give the number of one instead")
         if matches:
@@ -157,7 +157,7 @@ class Table:
 
     def labels(self, indexes: Iterable[int]) -> str:
         """Returns some columns for a sentence."""
-        return listed(argument(self.header[each] or str(each + 1)) for each in indexes)
+        return listed(argument(self.header[index] or str(index + 1)) for index in indexes)
 
     def unit(self, index: int) -> str:
         """Returns the unit that stands in a column's header or below it; empty if none."""
@@ -182,7 +182,8 @@ class Table:
 
     def note(self, sentence: str) -> Note:
         """Returns a note about this table, which keeps the options that the sentence advises."""
-        text, options = f"{self.name}: {sentence}", " ".join(advised_options(sentence))
+        text = f"{self.name}: {sentence}"
+        options = " ".join(advised_options(sentence))
         return Note(advising(text, options, weight=Weight.NOTE) if options else text)
 
     def refusal(self, row: Row, cause: str, detail: str = "") -> Refusal:

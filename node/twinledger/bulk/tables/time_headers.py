@@ -99,5 +99,5 @@ def order_in(text: str, date: str = "") -> str | None:
     A pattern with other marks than `date` does not count: something else has written that date.
     """
     marks = set(date).intersection("-/.")
-    orders = {each.lastgroup for each in _ORDER.finditer(text) if marks <= set(each[0])}
+    orders = {match.lastgroup for match in _ORDER.finditer(text) if marks <= set(match[0])}
     return orders.pop() if len(orders) == 1 else None

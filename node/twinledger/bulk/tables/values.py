@@ -120,17 +120,21 @@ class ValueReader:
         if mapping.decimal is not None and mapping.decimal not in _MARKS:
             detail = f"--decimal takes point or comma, not {quoted(mapping.decimal)}"
             raise LedgerError(Code.BAD_REQUEST, detail)
-        self._table, self._style, self._doubts = table, style, doubts
+        self._table = table
+        self._style = style
+        self._doubts = doubts
         self._cells, self._subject_of = cells, subject_of
         self._mark = _MARKS.get(mapping.decimal or "")
         self._is_point_known = table.separator == ","
         self._strips_units = mapping.strip_units
         self._rules = TypeRules(table, style, doubts, self._mark, strips_units=mapping.strip_units)
         self._own_gaps = {each.strip().lower() for each in mapping.gap}
-        stated = {it[1] or it[2] for it in map(_STATED_GAP.search, table.titles) if it}
+        stated = {match[1] or match[2] for match in map(_STATED_GAP.search, table.titles) if match}
         self._own_gaps |= stated
-        numerals = [it for it in map(numeral_of, self._own_gaps) if it and not it.unit]
-        self._gap_numbers = {it.value(self._mark_for(it)) for it in numerals}
+        numerals = [
+            numeral for numeral in map(numeral_of, self._own_gaps) if numeral and not numeral.unit
+        ]
+        self._gap_numbers = {numeral.value(self._mark_for(numeral)) for numeral in numerals}
         self._quick_gaps = {"", "NaN", "nan", "NULL", *mapping.gap}
         self._formats: dict[Hashable, _ValueFormat] | None = None
         self.remarks: list[str] = ["decimal comma"] if self._mark == "," else []
@@ -172,7 +176,8 @@ class ValueReader:
         unit = next(iter(stated), "")
         for other in stated[1:]:
             if not is_mere_word(other) and conversion(other, unit) not in (None, SAME):
-                first, second = quoted_unit(unit), quoted_unit(other)
+                first = quoted_unit(unit)
+                second = quoted_unit(other)
                 self._doubts.add(f"{first} contradicts the unit {second}: remove one")
         # Cells with units cannot be read without the option, so there it is no wish to drop one.
         if (
@@ -196,11 +201,11 @@ class ValueReader:
         if (values := self._plain(cells, mark)) is not None:
             return values, False
         gaps = self._quick_gaps
-        filled = [each for each in cells if each not in gaps]
+        filled = [cell for cell in cells if cell not in gaps]
         if len(filled) == len(cells) or (values := self._plain(filled, mark)) is None:
             return None
         rest = iter(values)
-        return [GAP if each in gaps else next(rest) for each in cells], True
+        return [GAP if cell in gaps else next(rest) for cell in cells], True
 
     def _plain(self, cells: Sequence[Any], mark: str | None) -> list[Any] | None:
         if not cells:
@@ -314,7 +319,7 @@ class ValueReader:
                 self.cell_units[key] = unit
             mark = self._mark or self._rules.mark_of(survey, marks)
             formats[key] = _ValueFormat(Kind.NUMBER, mark, unit=unit)
-        if not self._mark and any(each.mark == "," for each in formats.values()):
+        if not self._mark and any(form.mark == "," for form in formats.values()):
             self.remarks.append("decimal comma")
         if padded := listed(self._rules.padded):
             note = f"read as numbers without their first zeros, which --text keeps: {padded}"

@@ -67,7 +67,7 @@ class ArchiveWriter(Writer):
 
     def write_models(self, models: Sequence[Model]) -> None:
         """Writes lists of DTDL interfaces, in as many files as their size requires."""
-        texts = (_compact(document_of(each)) for each in models)
+        texts = (_compact(document_of(model)) for model in models)
         for number, part in enumerate(_parts(texts), start=1):
             self._write(
                 manifest.MODELS.format(number), "[\n" + ",\n".join(part) + "\n]\n", len(part)
@@ -86,13 +86,13 @@ class ArchiveWriter(Writer):
     def write_relationships(self, relationships: Iterable[ExportedRelationship]) -> None:
         """Writes a line for each relationship."""
         self._write(manifest.RELATIONSHIPS, "", 0)
-        for each in relationships:
+        for relationship in relationships:
             entry: dict[str, Any] = {
-                "source": each.source,
-                "name": each.name,
-                "target": each.target,
+                "source": relationship.source,
+                "name": relationship.name,
+                "target": relationship.target,
             }
-            if values := each.properties:
+            if values := relationship.properties:
                 entry["properties"] = {key: value_to_json(values[key]) for key in sorted(values)}
             self._write(manifest.RELATIONSHIPS, _compact(entry) + "\n")
             self.counts["relationships"] += 1
@@ -107,8 +107,8 @@ class ArchiveWriter(Writer):
 
     def write_rights(self, rights: Iterable[Mapping[str, Any]]) -> None:
         """Writes a line for each."""
-        for each in rights:
-            self._write(manifest.RIGHTS, _compact(each) + "\n")
+        for right in rights:
+            self._write(manifest.RIGHTS, _compact(right) + "\n")
             self.counts["rights"] += 1
 
     def write_private_value(
@@ -179,7 +179,7 @@ class ArchiveWriter(Writer):
         }
         self._write(manifest.MANIFEST, json.dumps(content, indent=2) + "\n")
         self.open_files.close()
-        unpacked_bytes = sum(each.file_size for each in self._package.infolist())
+        unpacked_bytes = sum(member.file_size for member in self._package.infolist())
         allowed = packages.RATIO_MAX * self.path.stat().st_size
         if unpacked_bytes > max(packages.UNPACKED_BYTES_ALLOWED, allowed):
             _decompress(self.path)
@@ -212,7 +212,8 @@ def _parts(texts: Iterable[str]) -> Iterator[list[str]]:
     for text in texts:
         if part and size + len(text.encode()) > _PART_BYTES:
             yield part
-            part, size = [], 0
+            part = []
+            size = 0
         part.append(text)
         size += len(text.encode()) + 2
     if part:
@@ -236,7 +237,8 @@ def _twin_lines(twin: ExportedTwin) -> Iterator[str]:
     if len(line) <= _PART_BYTES or count == 1:
         yield line
         return
-    reported, desired = sorted(twin.reported.items()), sorted(twin.desired.items())
+    reported = sorted(twin.reported.items())
+    desired = sorted(twin.desired.items())
     first = min(count // 2, len(reported))
     second = count // 2 - first
     for one, other in ((reported[:first], desired[:second]), (reported[first:], desired[second:])):

@@ -90,7 +90,7 @@ class Destination:
             # Even --force must not delete a folder that holds anything else.
             is_replaceable = self.path.name not in ("", "..") and self.path.is_dir()
             is_replaceable = is_replaceable and all(
-                each.name in FOLDER_FILES and each.is_file() for each in self.path.iterdir()
+                path.name in FOLDER_FILES and path.is_file() for path in self.path.iterdir()
             )
         else:
             is_replaceable = self.path.is_file()

@@ -70,7 +70,8 @@ class TableWriter(Writer):
 
     def write_twins(self, twins: Iterable[ExportedTwin]) -> None:
         """Writes the table `twins`."""
-        reported, desired = sorted(self._reported), sorted(self._desired)
+        reported = sorted(self._reported)
+        desired = sorted(self._desired)
         headers = [*map(_reported_header, reported), *[f"desired/{path_name(p)}" for p in desired]]
         self.begin_table("twins", [*_TWIN_COLUMNS, *headers])
         for twin in twins:

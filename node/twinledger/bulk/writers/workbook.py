@@ -46,11 +46,14 @@ class WorkbookWriter(TableWriter):
 
     def begin_table(self, name: str, columns: Sequence[str]) -> None:
         """Adds the table's first sheet."""
-        self._name, self._columns, self._sheets = name, columns, 0
+        self._name = name
+        self._columns = columns
+        self._sheets = 0
         self._add_sheet()
 
     def _add_sheet(self) -> None:
-        self._sheets, self._row = self._sheets + 1, 0
+        self._sheets = self._sheets + 1
+        self._row = 0
         name = self._name if self._sheets == 1 else f"{self._name} {self._sheets}"
         self._sheet = self._book.add_worksheet(name)
         self.open_files.callback(_close_rows, self._sheet)
@@ -101,7 +104,8 @@ class WorkbookWriter(TableWriter):
         from xlsxwriter.exceptions import FileCreateError  # noqa: PLC0415 - as above
 
         description = self.description()
-        counts, left_out = description.pop("counts"), description.pop("left_out")
+        counts = description.pop("counts")
+        left_out = description.pop("left_out")
         self.begin_table("about", ("item", "value", "remark"))
         for key, value in (description | counts).items():
             self.write_row([key, value if isinstance(value, str) else Value(value)])

@@ -91,7 +91,8 @@ def calls_for(agreed: Collection[NodeId], current: Configuration, target: Config
     """
     if current.joint:
         return not target.joint and target.voters == current.voters
-    wanted, voters = set(agreed), set(target.voters)
+    wanted = set(agreed)
+    voters = set(target.voters)
     learners = {*target.learners, *target.learners_next}
     was_voting = set(current.voters)
     return (

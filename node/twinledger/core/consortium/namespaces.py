@@ -36,7 +36,8 @@ def holder_of(consortium: Consortium, identifier: str) -> tuple[str, MemberName 
     The holder of a grant may have been removed since. Without a holder, the namespace is the one to
     ask for: the first two segments, which by custom are a reversed domain name.
     """
-    grants, segments = dict(consortium.namespaces), identifier.partition(";")[0].split(":")
+    grants = dict(consortium.namespaces)
+    segments = identifier.partition(";")[0].split(":")
     for length in range(len(segments), 1, -1):
         namespace = ":".join(segments[:length])
         if namespace in grants:
@@ -51,8 +52,9 @@ def require_namespaces(
     consortium: Consortium, member: MemberName, model_ids: Iterable[str]
 ) -> None:
     """Raises NAMESPACE_DENIED, naming every missing namespace, unless a member holds all ids."""
-    holders = sorted(dict(holder_of(consortium, each) for each in model_ids).items())
-    taken, free = [], []
+    holders = sorted(dict(holder_of(consortium, model_id) for model_id in model_ids).items())
+    taken = []
+    free = []
     for namespace, holder in holders:
         if holder is None or consortium.member(holder) is None:
             free.append(namespace)

@@ -94,7 +94,8 @@ class Node:
     def value(self) -> CanonicalValue:
         """Returns the node's entry in the consortium's leaf, without its id."""
         certificates: list[CanonicalValue] = [
-            {"der": each.der, "valid_until_us": each.valid_until_us} for each in self.certificates
+            {"der": certificate.der, "valid_until_us": certificate.valid_until_us}
+            for certificate in self.certificates
         ]
         previous: dict[str, CanonicalValue] = {}
         if self.previous_key is not None:
@@ -135,7 +136,7 @@ def read_node(node_id: str, value: CanonicalValue) -> Node:
                 voter=voter,
                 witness_key=witness_key,
                 log_key=log_key,
-                certificates=tuple(_read_certificate(each) for each in certificates),
+                certificates=tuple(_read_certificate(certificate) for certificate in certificates),
                 disqualified=disqualified,
                 previous_key=previous_key,
                 previous_disqualified=previous_disqualified,

@@ -28,7 +28,8 @@ def count_own_change(state: StateDraft, member: MemberName, time_us: int) -> Non
     Raises:
         LedgerError: TOO_MANY_CHANGES.
     """
-    today, key = time_us // DAY_US, OWN_CHANGES + member.encode()
+    today = time_us // DAY_US
+    key = OWN_CHANGES + member.encode()
     raw = state.get(key)
     count, day = (0, today) if raw is None else split_leaf(_COUNTED, raw)
     if day != today:

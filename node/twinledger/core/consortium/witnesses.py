@@ -161,15 +161,20 @@ def certify(
         LedgerError: QUORUM_MISSING.
     """
     # Endorsements are long and a note's size is limited, so use no more than the quorum needs.
-    candidates = sorted(cosignatures, key=lambda each: len(each.endorsements))[:MAX_LINES]
+    candidates = sorted(cosignatures, key=lambda cosignature: len(cosignature.endorsements))[
+        :MAX_LINES
+    ]
     _check_quorum(witness_set, len(candidates))
     needed = [
-        each
-        for number, each in enumerate(candidates)
-        if number < witness_set.quorum or not each.endorsements
+        candidate
+        for number, candidate in enumerate(candidates)
+        if number < witness_set.quorum or not candidate.endorsements
     ]
-    ordered = tuple(sorted(needed, key=lambda each: each.name))
-    lines = [each.line(seat_of(witness_set, each.name).public_key) for each in ordered]
+    ordered = tuple(sorted(needed, key=lambda cosignature: cosignature.name))
+    lines = [
+        cosignature.line(seat_of(witness_set, cosignature.name).public_key)
+        for cosignature in ordered
+    ]
     return Certificate(checkpoint, ordered, encode_note(checkpoint.encode(), lines))
 
 
@@ -232,8 +237,11 @@ def _checked(line: NoteLine, checkpoint: Checkpoint, witness_set: WitnessSet) ->
 
 def _check_distinct(cosignatures: Sequence[Cosignature], witness_set: WitnessSet) -> None:
     """Refuses two lines of one member (a key and its successor), or one key for two members."""
-    members = {member_of(each.name) for each in cosignatures}
-    signing = {each.key(seat_of(witness_set, each.name).public_key) for each in cosignatures}
+    members = {member_of(cosignature.name) for cosignature in cosignatures}
+    signing = {
+        cosignature.key(seat_of(witness_set, cosignature.name).public_key)
+        for cosignature in cosignatures
+    }
     if not len(members) == len(signing) == len(cosignatures):
         raise LedgerError(Code.CERTIFICATE_INVALID, "two of its lines speak for one member")
 
@@ -242,12 +250,13 @@ def _read_head(note: SignedNote, origin: str) -> Checkpoint:
     checkpoint = Checkpoint.decode(note.text)
     if checkpoint.origin != origin:
         raise LedgerError(Code.CERTIFICATE_INVALID, "they are for another ledger")
-    if any(one.name >= other.name for one, other in pairwise(note.lines)):
+    if any(line.name >= other.name for line, other in pairwise(note.lines)):
         raise LedgerError(Code.CERTIFICATE_INVALID, "its lines are not in the order of names")
     return checkpoint
 
 
 def _check_quorum(witness_set: WitnessSet, signed: int) -> None:
     if signed < witness_set.quorum:
-        total, needed = len(witness_set.witnesses), witness_set.quorum
+        total = len(witness_set.witnesses)
+        needed = witness_set.quorum
         raise LedgerError(Code.QUORUM_MISSING, f"{signed} of {total} signed, {needed} must")

@@ -62,7 +62,8 @@ class ApprovalPass:
                 self._decide(draft, approval)
 
     def _decide(self, draft: Overlay, approval: ApprovalRecord) -> None:
-        context, subject = self._context, str(approval.number)
+        context = self._context
+        subject = str(approval.number)
         context.budget.charge(approval_ground.TWIN_WORK * len(approval.twins))
         if fault := approval_ground.outdated(draft, approval, context.time_us):
             raise LedgerError(Code.APPROVAL_OUTDATED, f"approval {subject}: {fault}")
@@ -77,7 +78,9 @@ class ApprovalPass:
         is_new = any(each.origin.transaction_id == context.transaction_id for each in answers)
         if len(answers) < approval.required or not is_new:
             return
-        above, position, first_effect = Overlay(draft), len(self._events), len(self.effects)
+        above = Overlay(draft)
+        position = len(self._events)
+        first_effect = len(self.effects)
         self._events.append(Event(EventKind.APPROVAL_EXECUTED, subject, 0))
         error = self._own.attempt(self._execute, above, approval, [approval.asked, *answers])
         if error is None:
@@ -88,20 +91,23 @@ class ApprovalPass:
         while context.details and context.details[-1].position > position:
             context.details.pop()
         self._events.append(Event(EventKind.APPROVAL_DEFERRED, subject, 0))
-        asker, detail = approval.asked.identity, stored_detail(error.detail)
+        asker = approval.asked.identity
+        detail = stored_detail(error.detail)
         index = context.transaction_index
         self.refusals.append(Refusal(index, error.code.value, position, asker, detail))
 
     def _execute(self, state: Overlay, approval: ApprovalRecord, answers: list[Answer]) -> None:
-        cause, messages = self._context, approval.messages()
+        cause = self._context
+        messages = approval.messages()
         cause.budget.charge(BYTE_WORK * sum(map(len, approval.operations)))
         if len(answers) > cause.limits.max_authors or len(messages) > cause.limits.max_operations:
             raise LedgerError(Code.APPROVAL_TOO_LARGE, "the limits were lowered meanwhile")
-        operations = [read_operation(each, cause.limits) for each in messages]
+        operations = [read_operation(message, cause.limits) for message in messages]
         cause.budget.charge(work_of_operations(operations, len(answers)))
         authors = _signers(state, answers, cause.time_us)
-        names, may_differ = [each.identity for each in authors], False
-        given = tuple([(each.origin.height, each.reason) for each in answers])
+        names = [author.identity for author in authors]
+        may_differ = False
+        given = tuple([(answer.origin.height, answer.reason) for answer in answers])
         for operation, raw in zip(operations, approval.operations, strict=True):
             if may_differ:
                 authors = _signers(state, answers, cause.time_us)
@@ -115,7 +121,7 @@ class ApprovalPass:
             self._events.append(Event(event.kind, event.subject, event.version, effect.id))
             self.effects.append(effect.raw)
             may_differ = operation.kind.may_end_keys
-        last = max(answers, key=lambda each: (each.origin.height, each.origin.index))
+        last = max(answers, key=lambda answer: (answer.origin.height, answer.origin.index))
         approvals.close(state, approval, ApprovalStatus.EXECUTED, last, cause.time_us)
 
 

@@ -154,7 +154,8 @@ class BlockJudge:
         self, index: int, transaction: Transaction, authors: tuple[IdentityRecord, ...]
     ) -> bytes:
         """Applies all operations and the rules after them, on an overlay that a failure drops."""
-        draft, budget = Overlay(self.draft), transaction_budget(self._agreed.limits)
+        draft = Overlay(self.draft)
+        budget = transaction_budget(self._agreed.limits)
         events: list[Event] = []
         error = self._state.attempt(self._apply, draft, index, transaction, authors, events, budget)
         approvals, self._approval_pass = self._approval_pass, None
@@ -168,7 +169,8 @@ class BlockJudge:
             failed_at = len(events) if approvals is None else approvals.failed_operation
             if rules is not None and rules.failed_operation < len(transaction.operations):
                 failed_at = rules.failed_operation  # else an approval's effect caused it
-            author, detail = authors[0].identity, stored_detail(error.detail)
+            author = authors[0].identity
+            detail = stored_detail(error.detail)
             self.refusals.append(Refusal(index, error.code.value, failed_at, author, detail))
             receipt = encode_receipt(transaction.id, Outcome.REJECTED, [])
             work.size += INDEX_BYTES + len(transaction.raw) + len(receipt)
@@ -257,7 +259,8 @@ class BlockJudge:
         book = self._rule_book
         if changes_rules(events):
             # The transaction may yet be rejected, so nothing that it reads may be remembered.
-            book, self._rule_book = RuleBook(self._agreed), RuleBook(self._agreed)
+            book = RuleBook(self._agreed)
+            self._rule_book = RuleBook(self._agreed)
         changed = changed_twins(book, draft, events, budget)
         details: list[Detail] = [*context.details] if context.details else _NO_DETAILS
         if details:

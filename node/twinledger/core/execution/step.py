@@ -77,7 +77,8 @@ def step(
             anything that the state's reader raises. Nothing in the block can make it raise.
     """
     agreed = load_consortium(state)
-    height, time_us = parent.height + 1, max(parent.time_us, block.body.time_us)
+    height = parent.height + 1
+    time_us = max(parent.time_us, block.body.time_us)
     protocol = refuse_unknown_protocol(state, height, knows)
     own_state = OwnState(state)
     judge = BlockJudge(
@@ -152,7 +153,8 @@ def _open_epoch(
     chain_id: bytes,
 ) -> None:
     """Opens a new epoch from a recovery file. A file that fails its checks has no effect."""
-    epoch_draft, fork = Overlay(judge.draft), (parent.height, parent.header_hash)
+    epoch_draft = Overlay(judge.draft)
+    fork = (parent.height, parent.header_hash)
     result = own_state.attempt(open_epoch, epoch_draft, configuration, fork, chain_id)
     if isinstance(result, LedgerError):
         judge.note_fault(b"", result)

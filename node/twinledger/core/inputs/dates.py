@@ -276,7 +276,8 @@ def patterned_time(text: str, pattern: str) -> Time:
 @lru_cache(maxsize=64)
 def _runs_of(pattern: str) -> tuple[re.Pattern[str], list[str]]:
     """Returns an expression with a group for each run of adjacent numbers, and their fields."""
-    shape, runs = "", []
+    shape = ""
+    runs = []
     for run, other, literal in re.findall(
         r"(?s)((?:%[YjymdHIMS])+(?:%f)?)|((?:%[^YjymdHIMS][^%]*)+)|(\s+|.)", pattern
     ):
@@ -294,7 +295,8 @@ def _padded(digits: str, fields: str) -> str:
         return digits
     if fields.endswith("f"):
         is_valid = digits[0] == "0" or len(digits) - width not in (-1, 2)
-        is_valid, width = is_valid or fields[0] not in "HIdm", 0
+        is_valid = is_valid or fields[0] not in "HIdm"
+        width = 0
     else:  # 2026111 may be one of two days
         is_clock = set(fields) <= set("HIMS")
         is_valid = (is_clock or width - len(digits) < _WIDTHS[fields[0]]) and fields[0] not in "Yy"

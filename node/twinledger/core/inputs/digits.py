@@ -83,5 +83,6 @@ def _numbers(text: str) -> list[int | float]:
 
 def fits_double(number: Decimal) -> bool:
     """Returns whether a double, printed shortest or with as many digits, gives a number back."""
-    double, digits = float(number), len(number.as_tuple().digits)
+    double = float(number)
+    digits = len(number.as_tuple().digits)
     return number in (Decimal(repr(double)), Decimal(f"{double:.{digits}g}"))

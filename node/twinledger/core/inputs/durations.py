@@ -29,7 +29,8 @@ def read_duration(text: str, form: re.Pattern[str]) -> Duration | None:
     """Returns the duration that a text is in one of this module's forms, or None."""
     if (match := form.fullmatch(text)) is None:
         return None
-    number, unit = int(match[1] or 0), match[2] or "s"
+    number = int(match[1] or 0)
+    unit = match[2] or "s"
     return Duration(number, unit, number * _LENGTHS_US[unit])
 
 

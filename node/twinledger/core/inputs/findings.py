@@ -37,7 +37,9 @@ class Finding(str):  # noqa: SLOT000 - its attributes are copied and pickled as 
     def __new__(cls, code: str, text: str, weight: Weight = Weight.WARN, /, **fields: str) -> Self:
         """Makes the text printable, since it may quote a node or a file."""
         finding = super().__new__(cls, printable(text))
-        finding.code, finding.weight, finding.fields = str(code), weight, fields
+        finding.code = str(code)
+        finding.weight = weight
+        finding.fields = fields
         return finding
 
     def __getnewargs__(self) -> tuple[str, str]:  # type: ignore[override]

@@ -89,7 +89,8 @@ class Target(NamedTuple):
         """
         if text and value == text and self.schema.standard in NUMERIC:
             value, own_unit = _measure(text, takes_unit=bool(self.unit))
-            unit, quotes = own_unit or unit, bool(own_unit)
+            unit = own_unit or unit
+            quotes = bool(own_unit)
         if unit:
             value = units.converted_at(self.path, value, unit, self.unit)
         try:
@@ -150,7 +151,9 @@ class ResolvedModel:
 
     def _relationship_type(self, name: str, key: str) -> ValueType:
         self.compiled.relationship_rule(name)
-        part, path, tables = self.parts[name], f"{name}/{escaped(key)}", self._relationship_tables
+        part = self.parts[name]
+        path = f"{name}/{escaped(key)}"
+        tables = self._relationship_tables
         if part.model.id not in tables:
             tables[part.model.id] = table_of(relationship_lines(part.model))
         text = look_up(tables[part.model.id], f"{part.content.name}/{escaped(key)}")

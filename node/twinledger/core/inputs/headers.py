@@ -94,25 +94,23 @@ def unit_in(header: str) -> str:
     if (match := _BEFORE_REMARK.search(header)) and read_unit(match[1]):
         header = header[: match.end()]
     units = [*filter(None, map(_candidate, islice(_CANDIDATE.finditer(header), _CANDIDATES_MAX)))]
-    units = [it for it in units if not may_be_label(it)] or [*_words(header), *units]
-    return OR.join({read_unit(it) or it: unit_under(header, it) for it in units}.values())
+    units = [unit for unit in units if not may_be_label(unit)] or [*_words(header), *units]
+    return OR.join({read_unit(unit) or unit: unit_under(header, unit) for unit in units}.values())
 
 
 def _words(header: str) -> Iterator[str]:
     """Yields in braces the words that may be a unit, as in "ac_power_kw"."""
-    for match in (it for each in _ENDINGS for it in each.finditer(header[-_ENDING_MAX:])):
+    for match in (it for ending in _ENDINGS for it in ending.finditer(header[-_ENDING_MAX:])):
         word = match[match.lastindex or 0].replace("_", "/")
         is_last = _QUALIFIERS.fullmatch(match.string, match.end())
         is_amount = _BEFORE_AMOUNT.search(match.string[: match.start() + 1])
         if is_last and not (is_amount or _PLAIN_WORDS.fullmatch(word)):
             readings = [word] if read_unit(word) else symbols_like(word)
-            yield from (f"{Mark.LABEL}{{{each}}}" for each in readings)
+            yield from (f"{Mark.LABEL}{{{reading}}}" for reading in readings)
     for match in islice(_WORD.finditer(header), _CANDIDATES_MAX):
-        before, word, after = (
-            header[: match.start()],
-            match[0].replace("_", ""),
-            header[match.end() :],
-        )
+        before = header[: match.start()]
+        word = match[0].replace("_", "")
+        after = header[match.end() :]
         word = word.upper() if word in ("c", "f", "k", "w", "v", "a") else word
         if (unit := _after_slash(word)) and _QUALIFIERS.fullmatch(after):
             yield f"{Mark.LABEL}{{{unit}}}"
@@ -168,7 +166,7 @@ def beyond_name(name: str, unit: str) -> str:
 
 
 def _readings(unit: str) -> set[str]:
-    return {read_unit(it) or bare_symbol(it) for it in unit.split(OR)}
+    return {read_unit(part) or bare_symbol(part) for part in unit.split(OR)}
 
 
 def may_be_unit(cell: str) -> bool:
@@ -187,7 +185,9 @@ def may_be_label(unit: str) -> bool:
 
 def _candidate(match: re.Match[str]) -> str:
     """Returns a part of a header if it may be its unit. A doubtful letter gets round brackets."""
-    before, text, after = match.string[: match.start()], match[0], match.string[match.end() :]
+    before = match.string[: match.start()]
+    text = match[0]
+    after = match.string[match.end() :]
     is_last = _QUALIFIERS.fullmatch(after)
     if not read_unit(text):
         is_unit = not after or (before and is_last and "[" not in after and not _TAG.match(text))

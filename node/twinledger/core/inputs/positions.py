@@ -79,8 +79,8 @@ def is_in_degrees(geometry: Mapping[str, CanonicalValue]) -> bool:
 
 def _check_coordinates(coordinates: Any) -> None:
     if not coordinates or isinstance(coordinates[0], list):
-        for each in coordinates:
-            _check_coordinates(each)
+        for coordinate in coordinates:
+            _check_coordinates(coordinate)
     elif abs(coordinates[0]) > LONGITUDE_MAX or abs(coordinates[1]) > LATITUDE_MAX:
         detail = (
             f"the position {coordinates[:2]} is outside the globe. The longitude comes first"

@@ -119,7 +119,7 @@ _UNITS: Final = [
 NAMES: Final = {
     **{name: name for units in units_by_type(extended=True).values() for name in units},
     **{it: name for _, (name, _, *symbols) in _UNITS for it in symbols},
-    **{it: name for name, *others in map(str.split, _SPELLINGS.split(",")) for it in others},
+    **{other: name for name, *others in map(str.split, _SPELLINGS.split(",")) for other in others},
 }
 SIZES: Final = {
     **{

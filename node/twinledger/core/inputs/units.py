@@ -62,7 +62,8 @@ class Conversion(NamedTuple):
     def ratio(self, number: float) -> tuple[int, int]:
         """Returns the same as a numerator and a denominator, which is several times faster."""
         top, bottom = Decimal(repr(number)).as_integer_ratio()
-        top, bottom = top * self.factor.numerator, bottom * self.factor.denominator
+        top = top * self.factor.numerator
+        bottom = bottom * self.factor.denominator
         offset_top, offset_bottom = self.offset.as_integer_ratio()
         return top * offset_bottom + offset_top * bottom, bottom * offset_bottom
 
@@ -93,10 +94,12 @@ def conversion(unit: str, wanted: str) -> Conversion | None:
     If either is empty, numbers stay as they are.
     """
     is_difference = Mark.DIFFERENCE in (split_mark(unit)[0], split_mark(wanted)[0])
-    unit, wanted = read_unit(unit) or unit, read_unit(wanted) or wanted
+    unit = read_unit(unit) or unit
+    wanted = read_unit(wanted) or wanted
     if not unit or not wanted or unit == wanted:
         return SAME
-    source, target = SIZES.get(unit), SIZES.get(wanted)
+    source = SIZES.get(unit)
+    target = SIZES.get(wanted)
     if not source or not target or source[0] != target[0]:
         return None
     factor = source[1] / target[1]

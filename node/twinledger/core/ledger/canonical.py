@@ -248,7 +248,8 @@ class _Reader:
         self.offset = 0
 
     def value(self, depth: int) -> Any:  # noqa: C901, PLR0911 - one branch for each kind
-        raw, start = self.raw, self.offset + 1
+        raw = self.raw
+        start = self.offset + 1
         if start > len(raw):
             raise _too_short()
         tag = raw[start - 1]
@@ -308,7 +309,8 @@ class _Reader:
         return number
 
     def _sized(self) -> bytes:
-        raw, start = self.raw, self.offset + 4
+        raw = self.raw
+        start = self.offset + 4
         if start > len(raw):
             raise _too_short()
         size: int = read_i32_be(raw, start - 4)
@@ -352,7 +354,8 @@ def _end_of_value(raw: bytes, start: int, depth: int = 1) -> int:
         return start + 1
     if tag in (_INT, _DOUBLE, _TIMESTAMP):
         return start + 9
-    size, end = _size_at(raw, start + 1), start + _HEADER_BYTES
+    size = _size_at(raw, start + 1)
+    end = start + _HEADER_BYTES
     if tag in (_STRING, _BYTES):
         return end + size
     if tag > _MAP or depth >= MAX_DEPTH:
@@ -448,7 +451,8 @@ class MapForm:
         Raises:
             LedgerError: MALFORMED.
         """
-        reader, kinds = _Reader(raw), self._kinds
+        reader = _Reader(raw)
+        kinds = self._kinds
         values = [reader.field(prefix, kinds[at]) for at, prefix in enumerate(self._prefixes)]
         reader.finish()
         return values

@@ -40,7 +40,9 @@ class LedgerError(Exception):
         self.code = code
         self.detail = detail
         self.retry_after_us = retry_after_us
-        self._fields, self._message, self._next_step = fields, message, next_step
+        self._fields = fields
+        self._message = message
+        self._next_step = next_step
         self._first_detail = detail  # callers append to `detail`
 
     @property

@@ -191,9 +191,9 @@ def enum_names(descriptor: Any) -> dict[int, str]:
     """Returns an enum's names by number: ``device`` for ROLE_DEVICE. Zero has no name."""
     prefix = descriptor.values_by_number[0].name.removesuffix("UNSPECIFIED")
     return {
-        each.number: each.name.removeprefix(prefix).lower()
-        for each in descriptor.values
-        if each.number
+        value.number: value.name.removeprefix(prefix).lower()
+        for value in descriptor.values
+        if value.number
     }
 
 
@@ -324,7 +324,8 @@ def _set_field(message: Message, field: Any, content: Any, path: str, depth_left
 
 
 def _set_items(message: Message, field: Any, content: Any, path: str, depth_left: int) -> None:
-    nested, target = field.message_type, getattr(message, field.name)
+    nested = field.message_type
+    target = getattr(message, field.name)
     for index, item in enumerate(content if is_repeated(field) else [content]):
         item_path = f"{path}[{index}]" if is_repeated(field) else path
         if nested is not None:

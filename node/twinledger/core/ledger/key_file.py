@@ -125,7 +125,8 @@ class StoredKey:
         if not isinstance(content, dict) or set(content) not in (_OPEN_FIELDS, _SEALED_FIELDS):
             raise _invalid(f"it must hold exactly {', '.join(sorted(_OPEN_FIELDS))}")
         try:
-            purpose, name = Purpose(content["purpose"]), content["name"]
+            purpose = Purpose(content["purpose"])
+            name = content["name"]
             public_key = bytes.fromhex(content["public_key"])
             if not isinstance(name, str):
                 raise _invalid("its name must be text")

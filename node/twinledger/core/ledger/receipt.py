@@ -389,7 +389,9 @@ def _decode_refusal(item: CanonicalValue) -> Refusal:
 
 def _decode_event(event: CanonicalValue) -> Event:
     if isinstance(event, list) and _EVENT_FIELDS <= len(event) <= _EVENT_FIELDS + 1:
-        name, subject, version = event[0], event[1], event[2]
+        name = event[0]
+        subject = event[1]
+        version = event[2]
         if isinstance(name, str) and isinstance(subject, str) and type(version) is int:
             kind = _EVENT_KINDS.get(name)
             if kind is None:

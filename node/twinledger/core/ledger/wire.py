@@ -45,7 +45,8 @@ def read_message[M: Message](kind: type[M], raw: bytes, *, newer: bool = False) 
     except DecodeError, EncodeError, ValueError, RecursionError:
         # The pure-Python runtime lets UnicodeDecodeError through.
         raise LedgerError(Code.MALFORMED, f"it is no {kind.DESCRIPTOR.name}") from None
-    name, difference = kind.DESCRIPTOR.name, _first_difference(kind.DESCRIPTOR, raw, written)
+    name = kind.DESCRIPTOR.name
+    difference = _first_difference(kind.DESCRIPTOR, raw, written)
     if len(written) != size:
         raise LedgerError(Code.UNKNOWN_FIELD, f"in {name}{difference}")
     raise LedgerError(Code.MALFORMED, f"a {name} is not canonically encoded{difference}")
@@ -57,7 +58,9 @@ def _first_difference(kind: Any, raw: bytes, canonical: bytes) -> str:
     Nodes also parse what a hostile leader puts into a block, so the search is given up, and the
     result is empty, among more fields than an honest message of this size has.
     """
-    path, at, their_at = "", 0, 0
+    path = ""
+    at = 0
+    their_at = 0
     counts: dict[int, int] = {}
     for _ in range(_SEARCHED_FIELDS_MIN + len(raw) // _BYTES_PER_SEARCHED_FIELD):
         if at >= len(raw):
@@ -81,11 +84,16 @@ def _first_difference(kind: Any, raw: bytes, canonical: bytes) -> str:
             return f": {path} must come after {kind.fields_by_number[their_number].name}"
         if their_number != number:
             return f": {path} {_SURPLUS}"
-        content, their_content = raw[start:end], canonical[their_start:their_end]
+        content = raw[start:end]
+        their_content = canonical[their_start:their_end]
         if field.message_type is None or content == their_content or not content:
             return f": {path} is written twice, unpacked, or with more bytes than it needs"
-        kind, raw, canonical = field.message_type, content, their_content
-        at, their_at, counts = 0, 0, {}
+        kind = field.message_type
+        raw = content
+        canonical = their_content
+        at = 0
+        their_at = 0
+        counts = {}
     return ""
 
 
@@ -115,12 +123,14 @@ def encode_records(records: dict[bytes, bytes | None], part_bytes: int) -> list[
     A message ends with the record that brings its keys and values to `part_bytes`.
     """
     parts: list[bytes] = []
-    out, size = BytesWriter(), 0
+    out = BytesWriter()
+    size = 0
     for key, value in records.items():
         if size >= part_bytes:
             offer_interpreter_lock()
             parts.append(out.getvalue())
-            out, size = BytesWriter(), 0
+            out = BytesWriter()
+            size = 0
         _begin_field(out, 1, _field_size(key) + (0 if value is None else _field_size(value)))
         _begin_field(out, 1, len(key))
         out.write(key)

@@ -107,19 +107,23 @@ def _nearest(readings: Sequence[Recorded], time_us: int, window_us: int) -> Reco
 
 def score_forecasts(points: Sequence[ComparedPoint]) -> ForecastScore:
     """Returns the score of the points of one or more forecasts."""
-    foreseen = [each for each in points if not each.hindsight]
-    outcomes = [(each, each.actual) for each in foreseen if each.actual is not None]
+    foreseen = [compared_point for compared_point in points if not compared_point.hindsight]
+    outcomes = [
+        (compared_point, compared_point.actual)
+        for compared_point in foreseen
+        if compared_point.actual is not None
+    ]
     shared = Counter(actual for _, actual in outcomes)
     counts = len(shared), len(points) - len(foreseen), len(foreseen) - len(outcomes)
     if not outcomes:
         return ForecastScore(*counts)
-    errors = [each.predicted - actual.number for each, actual in outcomes]
+    errors = [compared_point.predicted - actual.number for compared_point, actual in outcomes]
     weights = [1 / shared[actual] for _, actual in outcomes]
     own = naive = 0.0
-    for (each, actual), error, weight in zip(outcomes, errors, weights, strict=True):
-        if each.baseline is not None:
+    for (point, actual), error, weight in zip(outcomes, errors, weights, strict=True):
+        if point.baseline is not None:
             own += weight * abs(error)
-            naive += weight * abs(each.baseline - actual.number)
+            naive += weight * abs(point.baseline - actual.number)
     # Squares could overflow.
     norm = math.hypot(*map(mul, errors, map(math.sqrt, weights), strict=False))
     return ForecastScore(
@@ -193,9 +197,9 @@ def score_anomalies(
     """
     highs = sorted(
         _HighScore(time_us, height)
-        for height, each in predictions
-        for time_us, value in zip(each.times_us, each.values, strict=True)
-        if each.threshold is not None and value >= each.threshold
+        for height, prediction in predictions
+        for time_us, value in zip(prediction.times_us, prediction.values, strict=True)
+        if prediction.threshold is not None and value >= prediction.threshold
     )
     began = min(height for height, _ in predictions)
     # An event that is recorded again is neither another event nor news.
@@ -204,9 +208,11 @@ def score_anomalies(
         ScoredEvent(event.time_us, _lead_us(event, highs, window_us), event.height <= began)
         for event in distinct
     )
-    leads_us = [each.lead_us for each in scored if each.lead_us is not None]
-    hindsight = sum(each.hindsight for each in scored)
-    alarms = _alarms([each for each in highs if not _is_late(each, distinct, window_us)], window_us)
+    leads_us = [scored_event.lead_us for scored_event in scored if scored_event.lead_us is not None]
+    hindsight = sum(scored_event.hindsight for scored_event in scored)
+    alarms = _alarms(
+        [score for score in highs if not _is_late(score, distinct, window_us)], window_us
+    )
     unanswered_us = [
         last_us + window_us
         for first_us, last_us in alarms.items()

@@ -57,7 +57,7 @@ def decode_approval(raw: bytes) -> list[bytes]:
         with errors_as(Code.PROOF_MALFORMED):
             items = decode(raw[len(FIRST_LINE) :])
         if isinstance(items, list) and 1 < len(items) <= _BUNDLES_MAX:
-            bundles = [each for each in items if isinstance(each, bytes)]
+            bundles = [item for item in items if isinstance(item, bytes)]
             if len(bundles) == len(items):
                 return bundles
     raise LedgerError(Code.PROOF_MALFORMED, f"an approval is a list of 2 to {_BUNDLES_MAX} proofs")
@@ -84,7 +84,7 @@ def record_of(proven: Proven) -> ApprovalRecord:
 
 def transaction_ids(record: ApprovalRecord) -> list[bytes]:
     """Returns the transactions that a file must prove, in its order: the asking, then answers."""
-    return list(dict.fromkeys(each.origin.transaction_id for each in _answers(record)))
+    return list(dict.fromkeys(answer.origin.transaction_id for answer in _answers(record)))
 
 
 def _answers(record: ApprovalRecord) -> list[Answer]:
@@ -100,11 +100,14 @@ def check_approval(proofs: Sequence[Proven]) -> Proven:
     Raises:
         LedgerError: PROOF_INVALID.
     """
-    start, record = proofs[0], record_of(proofs[0])
-    transactions = [_signed(each) for each in proofs[1:]]
-    if [each.receipt.transaction_id for each in transactions] != transaction_ids(record):
+    start = proofs[0]
+    record = record_of(proofs[0])
+    transactions = [_signed(proof) for proof in proofs[1:]]
+    if [transaction.receipt.transaction_id for transaction in transactions] != transaction_ids(
+        record
+    ):
         raise _invalid("its transactions are not exactly those that the approval names")
-    by_id = {each.receipt.transaction_id: each for each in transactions}
+    by_id = {transaction.receipt.transaction_id: transaction for transaction in transactions}
     asked_hash = _asked_hash(record, transactions[0])
     if asked_hash != record.hash:
         raise _invalid("the record is not what was asked for")
@@ -118,7 +121,7 @@ def check_approval(proofs: Sequence[Proven]) -> Proven:
     statements = (
         *start.claim.statements,
         say("approval_statement", asked_hash),
-        *(line for each in proofs[1:] for line in each.claim.statements),
+        *(line for proof in proofs[1:] for line in proof.claim.statements),
     )
     facts = start.claim.facts | {"approval": _facts(record, start, transactions)}
     limits = tuple(sentences("limits[approval]", None))
@@ -129,7 +132,8 @@ def _signed(proven: Proven) -> _Signed:
     claim = proven.disclosed
     if not isinstance(claim, TransactionClaim):
         raise _invalid("after the record, it may prove only transactions")
-    body, receipt = signed_transactions.split(claim.transaction).body, Receipt.decode(claim.receipt)
+    body = signed_transactions.split(claim.transaction).body
+    receipt = Receipt.decode(claim.receipt)
     if not receipt.committed:
         raise _invalid("one of its transactions had no effect")
     return _Signed(
@@ -155,19 +159,25 @@ def _asked_hash(record: ApprovalRecord, asking: _Signed) -> bytes:
 
 
 def _has_reply(signed: _Signed, answer: Answer, record: ApprovalRecord) -> bool:
-    replies = [each.approve if answer.approves else each.decline for each in signed.operations]
-    return (record.number, record.hash) in [(each.approval, each.hash) for each in replies]
+    replies = [
+        operation.approve if answer.approves else operation.decline
+        for operation in signed.operations
+    ]
+    return (record.number, record.hash) in [(reply.approval, reply.hash) for reply in replies]
 
 
 def _executed_by(record: ApprovalRecord, transactions: Sequence[_Signed]) -> list[str] | None:
     """Returns the approvers who counted, by finding the authors that give the first effect's id."""
-    approvers = [it.answer.identity for it in record.seats if it.answer and it.answer.approves]
-    for each in transactions:
-        receipt = each.receipt
+    approvers = [
+        seat.answer.identity for seat in record.seats if seat.answer and seat.answer.approves
+    ]
+    for transaction in transactions:
+        receipt = transaction.receipt
         for index, event in enumerate(receipt.events[:-1], start=1):
             if (event.kind, event.subject) != (EventKind.APPROVAL_EXECUTED, str(record.number)):
                 continue
-            salt, operation = leaf_salt(record.salt, index, b"effect"), record.operations[0]
+            salt = leaf_salt(record.salt, index, b"effect")
+            operation = record.operations[0]
             for counted in islice(_subsets(approvers), _CHOICES_MAX):
                 authors = [record.asked.identity, *counted]
                 effect = EffectRecord.of_approval(
@@ -194,10 +204,12 @@ def _facts(
         "hash": record.hash.hex(),
         "reason": record.reason,
         "expires_at_us": record.expires_at_us,
-        "operations": [operation_json(each) for each in record.messages()],
+        "operations": [operation_json(message) for message in record.messages()],
         "required": record.required,
         "asked": _answer_facts(record.asked),
-        "seats": [{"party": it.party, "answer": _answer_facts(it.answer)} for it in record.seats],
+        "seats": [
+            {"party": seat.party, "answer": _answer_facts(seat.answer)} for seat in record.seats
+        ],
         "closed": _answer_facts(record.closed),
         "executed_by": _executed_by(record, transactions) if is_executed else None,
     }

@@ -18,12 +18,16 @@ MAX_LEVELS: Final = 32
 
 def sides_of(index: int, count: int) -> int:
     """Returns a path's sides: bit i is 1 if hash i, counted from the leaf, is on the left."""
-    node, last, sides, bit = index, count - 1, 0, 0
+    node = index
+    last = count - 1
+    sides = 0
+    bit = 0
     while last:
         if node & 1 or node < last:
             sides |= (node & 1) << bit
             bit += 1
-        node, last = node >> 1, last >> 1
+        node = node >> 1
+        last = last >> 1
     return sides
 
 

@@ -53,17 +53,19 @@ class Clause:
 
     def __init__(self, rule: Definition) -> None:
         """Raises PROOF_STATE for a field of another type, which a record in a file can have."""
-        self.node, self.scope, second = rule.expression, rule.scope, rule.second
+        self.node = rule.expression
+        self.scope = rule.scope
+        second = rule.second
         self.duration_us = second.duration_us if second else 0
         self.silent = second.silent if second else ()
         self.in_total = second.in_total if second else False
-        self.alarms = [it.name for it in rule.actions if it.kind is ActionKind.RAISE]
+        self.alarms = [action.name for action in rule.actions if action.kind is ActionKind.RAISE]
         are_texts = all(type(it) is str for it in (*self.silent, *self.alarms, *self.node.paths))
         if not (are_texts and type(self.duration_us) is int and type(self.in_total) is bool):
             raise LedgerError(Code.PROOF_STATE, "the record of its rule is malformed")
         paths = sorted({it.removeprefix("before/") for it in (*self.node.paths, *self.silent)})
-        self.series = [it.removeprefix(SERIES) for it in paths if it.startswith(SERIES)]
-        self.properties = [it for it in self.node.paths if not it.startswith(SERIES)]
+        self.series = [path.removeprefix(SERIES) for path in paths if path.startswith(SERIES)]
+        self.properties = [path for path in self.node.paths if not path.startswith(SERIES)]
 
     @property
     def is_simple(self) -> bool:
@@ -75,7 +77,7 @@ class Clause:
 
     def reads(self, series: str) -> bool:
         """Returns whether it reads a series, or an entry of its samples."""
-        return any(f"{it}/".startswith(f"{series}/") for it in self.series)
+        return any(f"{name}/".startswith(f"{series}/") for name in self.series)
 
 
 class Judge:
@@ -87,7 +89,9 @@ class Judge:
     """
 
     def __init__(self, clause: Clause, series: str, properties: Mapping[str, object]) -> None:
-        self._node, self._key, self._values = clause.node, SERIES + series, {**properties}
+        self._node = clause.node
+        self._key = SERIES + series
+        self._values = {**properties}
         self.path = SERIES + clause.series[0]
         self.limits = [*self._limits(clause.node, 1)]
 
@@ -105,7 +109,9 @@ class Judge:
 
     def badness(self, number: float) -> float:
         """Returns a score that is highest for an episode's peak. Halves cannot overflow."""
-        return max((it.sign * (number / 2 - it.number / 2) for it in self.limits), default=number)
+        return max(
+            (limit.sign * (number / 2 - limit.number / 2) for limit in self.limits), default=number
+        )
 
     def _operand(self, node: Node) -> Any:
         return node.content if node.name == "literal" else self._values.get(node.content)
@@ -116,12 +122,12 @@ class Judge:
             value = self._operand(node)
             return value if type(value) is bool or value is MISSING else _FAILS
         if node.name in _JOINS:
-            results = [self._evaluate(each) for each in node.arguments]
-            failure = next((it for it in results if type(it) is not bool), None)
+            results = [self._evaluate(argument) for argument in node.arguments]
+            failure = next((result for result in results if type(result) is not bool), None)
             if node.name == "!":
                 return not results[0] if failure is None else failure
             decisive = node.name == "||"
-            if any(it is decisive for it in results):
+            if any(result is decisive for result in results):
                 return decisive
             return not decisive if failure is None else failure
         return self._compare(node)
@@ -137,8 +143,8 @@ class Judge:
 
     def _limits(self, node: Node, sign: int) -> Iterator[Limit]:
         if node.name not in _ORDERS:
-            for each in node.arguments:
-                yield from self._limits(each, -sign if node.name == "!" else sign)
+            for argument in node.arguments:
+                yield from self._limits(argument, -sign if node.name == "!" else sign)
             return
         is_inclusive = node.name.endswith("=") == (sign == 1)
         left, right = node.arguments
@@ -160,15 +166,15 @@ def is_scalar(value: object) -> bool:
 
 def _walk(node: Node) -> Iterator[Node]:
     yield node
-    for each in node.arguments:
-        yield from _walk(each)
+    for argument in node.arguments:
+        yield from _walk(argument)
 
 
 def _is_simple(node: Node) -> bool:
     if node.name == "literal":
         return node.content is None or is_scalar(node.content)
     if node.name in (*_ORDERS, "==", "!="):
-        operands = [it.content for it in node.arguments if it.name == "read"]
-        is_flat = all(it.name in _LEAVES for it in node.arguments)
-        return is_flat and sum(it.startswith(SERIES) for it in operands) <= 1
+        operands = [argument.content for argument in node.arguments if argument.name == "read"]
+        is_flat = all(argument.name in _LEAVES for argument in node.arguments)
+        return is_flat and sum(operand.startswith(SERIES) for operand in operands) <= 1
     return node.name in (*_JOINS, "read")

@@ -68,13 +68,14 @@ class Duty(NamedTuple):
 def series_duties(series: PrivateSeries, members: Iterable[str], time_us: int) -> Iterator[Duty]:
     """Yields the duty of each holder of each collection of a series, given the present members."""
     members = list(members)
-    for collection, terms in {each.collection: each for each in series.bindings}.items():
-        bindings = [each for each in series.bindings if each.collection == collection]
-        present = (each for each in members if is_holder(terms.readers, each))
-        path, is_of_all = f"telemetry/{series.name}", EVERY_MEMBER in terms.readers
+    for collection, terms in {binding.collection: binding for binding in series.bindings}.items():
+        bindings = [binding for binding in series.bindings if binding.collection == collection]
+        present = (name for name in members if is_holder(terms.readers, name))
+        path = f"telemetry/{series.name}"
+        is_of_all = EVERY_MEMBER in terms.readers
         for member in sorted({*present, *named_holders(terms.readers)}):
-            holds = any(each.is_held_by(member) for each in bindings)
-            asked = max(each.lost_by(member) for each in bindings)
+            holds = any(binding.is_held_by(member) for binding in bindings)
+            asked = max(binding.lost_by(member) for binding in bindings)
             first_day = first_kept_day(terms.keep_days, time_us) if holds else 0
             yield Duty(path, member, collection, asked, first_day, holds, is_of_all)
 
@@ -113,19 +114,23 @@ def verify_erasure(raw: bytes, chain_id: bytes | None, trusted: TrustState | Non
         LedgerError: as `verify`; PROOF_INVALID; ERASURE_UNCONFIRMED, naming the members.
     """
     bundles, signed = decode_erasure(raw)
-    records, head, *left = (verify(each, chain_id, trusted) for each in bundles)
+    records, head, *left = (verify(bundle, chain_id, trusted) for bundle in bundles)
     claim = records.disclosed
     if not isinstance(claim, PartsClaim) or len(claim.twins) != 1 or head.trusted is None:
         raise LedgerError(Code.PROOF_INVALID, "it does not begin with one twin and a head")
     first, last = records.certificate.checkpoint, head.certificate.checkpoint
     if last.origin != first.origin or last.height < records.claim.header.height:
         raise LedgerError(Code.PROOF_INVALID, "its head is older than its records")
-    twin, members = claim.twins[0], head.trusted.consortium.members
+    twin = claim.twins[0]
+    members = head.trusted.consortium.members
     time_us = max(head.claim.header.time_us, min(it for _, it in head.signers) * 1_000_000)
-    duties = list(_duties(twin, [each.name for each in members], time_us))
+    duties = list(_duties(twin, [member.name for member in members], time_us))
     keys = _former_keys(left)
     keys.update(
-        {it.name: [key for node in it.nodes for key in node.vouching_keys] for it in members}
+        {
+            member.name: [key for node in member.nodes for key in node.vouching_keys]
+            for member in members
+        }
     )
     statements = {
         each: _confirmation(each, signed, keys.get(each.member, []), records.chain_id, twin.id)
@@ -154,25 +159,25 @@ def verify_erasure(raw: bytes, chain_id: bytes | None, trusted: TrustState | Non
 
 
 def _former_keys(proofs: Iterable[Proven]) -> dict[str, list[bytes]]:
-    claims = [each.disclosed for each in proofs if isinstance(each.disclosed, StateClaim)]
+    claims = [proof.disclosed for proof in proofs if isinstance(proof.disclosed, StateClaim)]
     return {
-        each.key.removeprefix(DEAD_MEMBERS).decode(): decode_dead_member(each.value)[1]
+        proof.key.removeprefix(DEAD_MEMBERS).decode(): decode_dead_member(proof.value)[1]
         for claim in claims
-        for each in claim.values
-        if each.key.startswith(DEAD_MEMBERS) and each.value
+        for proof in claim.values
+        if proof.key.startswith(DEAD_MEMBERS) and proof.value
     }
 
 
 def _duties(twin: PartProof, members: list[str], time_us: int) -> Iterator[Duty]:
-    for each in twin.leaves:
-        key = each.leaf.key.decode()
-        record: Any = decode(each.leaf.record)
+    for leaf in twin.leaves:
+        key = leaf.leaf.key.decode()
+        record: Any = decode(leaf.leaf.record)
         if key.startswith("private/"):
             yield from series_duties(PrivateSeries.read(twin.id, key, record), members, time_us)
         elif key.startswith("content/"):
             content = Content.read(twin.id, key, record)
-            for it in content.holders:
-                yield Duty(content.path, it.member, "", it.asked, 0, bool(it.since))
+            for holder in content.holders:
+                yield Duty(content.path, holder.member, "", holder.asked, 0, bool(holder.since))
 
 
 def _confirmation(

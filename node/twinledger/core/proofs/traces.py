@@ -42,7 +42,7 @@ def decode_trace(raw: bytes) -> list[bytes]:
     with errors_as(Code.PROOF_MALFORMED):
         items = decode(raw[len(FIRST_LINE) :])
     if isinstance(items, list) and 0 < len(items) <= TWINS_MAX:
-        bundles = [each for each in items if isinstance(each, bytes)]
+        bundles = [item for item in items if isinstance(item, bytes)]
         if len(bundles) == len(items):
             return bundles
     raise LedgerError(Code.PROOF_MALFORMED, f"a trace is a list of 1 to {TWINS_MAX} proofs")
@@ -72,9 +72,9 @@ def check_trace(proofs: Sequence[Proven]) -> Proven:
     """
     start = proofs[0]
     header = start.claim.header
-    if any(each.kind != "twin" or each.claim.header != header for each in proofs):
+    if any(proof.kind != "twin" or proof.claim.header != header for proof in proofs):
         raise LedgerError(Code.PROOF_INVALID, "a trace consists of whole twins after one block")
-    twins = _walk({each.claim.facts["twin"]["id"]: each for each in proofs})
+    twins = _walk({proof.claim.facts["twin"]["id"]: proof for proof in proofs})
     if len(twins) != len(proofs):
         raise LedgerError(Code.PROOF_INVALID, "it has a twin twice, or one that nothing leads to")
     statements = (*start.claim.statements, say("trace_statement", len(twins)))

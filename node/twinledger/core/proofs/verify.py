@@ -270,7 +270,8 @@ def _for_witnesses(certificate: bytes, witnesses: WitnessSet) -> bytes:
     Raises:
         LedgerError: MALFORMED.
     """
-    note, lines = SignedNote.parse(certificate), list[NoteLine]()
+    note = SignedNote.parse(certificate)
+    lines = list[NoteLine]()
     for line in note.lines:
         try:
             seat = seat_of(witnesses, line.name)

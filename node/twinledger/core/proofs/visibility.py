@@ -95,7 +95,9 @@ class ProofVisibility:
         self.require_leaf(twin_id, series_leaf_key(series).encode())
         record = find_private_series(self.visibility.state, twin_id, series)
         bindings = enumerate(record.bindings if record else ())
-        return {number for number, it in bindings if not it.is_read_by(self.visibility.reader)}
+        return {
+            number for number, binding in bindings if not binding.is_read_by(self.visibility.reader)
+        }
 
     def require_whole(self) -> None:
         """Raises ACCESS_DENIED unless the caller may read everything."""
@@ -165,7 +167,7 @@ class ProofVisibility:
                 continue
             seen = list(self._sees_others(raw, receipt))
             # Commitments hide their samples. Any operation beside them needs a reason of its own.
-            approved = [{it.kind for it in receipt.events} == {EventKind.SEGMENT_COMMITTED}]
+            approved = [{event.kind for event in receipt.events} == {EventKind.SEGMENT_COMMITTED}]
             for update in by_index.get(index, ()):
                 if update.effect_id:
                     judged[update.effect_id] = self._sees(update)
@@ -176,7 +178,9 @@ class ProofVisibility:
                 judged[index] = self.visibility.reader.identity in _authors(raw)
             else:
                 # Approving discloses a number and a hash, and is needed to prove the effects.
-                numbers = [it.subject for it in receipt.events if it.kind is EventKind.APPROVED]
+                numbers = [
+                    event.subject for event in receipt.events if event.kind is EventKind.APPROVED
+                ]
                 judged[index] = any((*seen, *approved)) or any(map(self._reads_approval, numbers))
         return judged
 
@@ -224,9 +228,9 @@ def _absences(claim: StateClaim | PropertyClaim | AbsentClaim) -> list[bytes]:
     if isinstance(claim, PropertyClaim):
         return [claim.proof] if claim.leaf is None else []
     return [
-        each.proof
-        for each in claim.values
-        if each.value is None and not state_leaf_kind(each.key, Code.BAD_REQUEST).proves_gaps
+        proof.proof
+        for proof in claim.values
+        if proof.value is None and not state_leaf_kind(proof.key, Code.BAD_REQUEST).proves_gaps
     ]
 
 

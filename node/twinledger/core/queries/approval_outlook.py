@@ -26,7 +26,7 @@ def waits_for(
     if position is None or approval.status_at(time_us) is not ApprovalStatus.OPEN:
         return False
     approvers = [approver(state, seat, time_us) for seat in approval.seats]
-    is_deferred = sum(each is not None for each in approvers) >= approval.required
+    is_deferred = sum(record is not None for record in approvers) >= approval.required
     own = approvers[position]  # the reader may have a right that its party's approver lacked
     return own is None or (is_deferred and own.identity != reader.identity)
 
@@ -36,10 +36,15 @@ def changed_bindings(
 ) -> tuple[list[str], list[str]]:
     """Returns the rules that some operations would end for a twin, and those to begin."""
     moves = moves_of(twin.twin_id, operations)
-    freed = {each.end_rule.rule for each in operations if each.end_rule.twin_id == twin.twin_id}
+    freed = {
+        operation.end_rule.rule
+        for operation in operations
+        if operation.end_rule.twin_id == twin.twin_id
+    }
     if not moves and not freed:
         return [], []
-    old, after = bindings(state, twin).versions, bindings(state, twin, moves)
-    new = [each for each in after.versions if each.partition("@")[0] not in freed]
+    old = bindings(state, twin).versions
+    after = bindings(state, twin, moves)
+    new = [version for version in after.versions if version.partition("@")[0] not in freed]
     new += [each for each in after.accepted if each.partition("@")[0] in freed]
     return [rule for rule in old if rule not in new], [rule for rule in new if rule not in old]

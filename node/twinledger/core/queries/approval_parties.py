@@ -89,34 +89,40 @@ def needed_parties(
     """
     asker, state = visibility.reader, visibility.state
     demands = [
-        each
-        for each in dict.fromkeys(_demands(visibility, operations))
-        if not signed_enough(each, [asker])
+        demand
+        for demand in dict.fromkeys(_demands(visibility, operations))
+        if not signed_enough(demand, [asker])
     ]
-    parties = [*dict.fromkeys(party for each in demands for party in each.parties)]
+    parties = [*dict.fromkeys(party for demand in demands for party in demand.parties)]
     parties = [
-        each for each in parties if stand_in(state, each, [asker], visibility.time_us)
+        subject for subject in parties if stand_in(state, subject, [asker], visibility.time_us)
     ] or parties
     if len(parties) >= load_consortium(state).limits.max_authors:  # too many seats
-        admins = {each.member for each in parties if each.role is Role.ADMIN}
-        parties = [it for it in parties if not (it.role is Role.DELEGATE and it.member in admins)]
-    signers, tried = {each: least_signer(each) for each in parties}, 0
+        admins = {subject.member for subject in parties if subject.role is Role.ADMIN}
+        parties = [
+            subject
+            for subject in parties
+            if not (subject.role is Role.DELEGATE and subject.member in admins)
+        ]
+    signers = {subject: least_signer(subject) for subject in parties}
+    tried = 0
     for count in range(1, len(parties) + 1):
         choices = list(islice(combinations(parties, count), _CHOICES_MAX - tried))
         tried += len(choices)
         if tried == _CHOICES_MAX:
-            return [each.text for each in parties], count
+            return [subject.text for subject in parties], count
         enough = {
             party
             for choice in choices
             if all(
-                signed_enough(each, [asker, *map(signers.__getitem__, choice)]) for each in demands
+                signed_enough(demand, [asker, *map(signers.__getitem__, choice)])
+                for demand in demands
             )
             for party in choice
         }
         if enough:
-            return [each.text for each in parties if each in enough], count
-    return [each.text for each in parties], len(parties)
+            return [subject.text for subject in parties if subject in enough], count
+    return [subject.text for subject in parties], len(parties)
 
 
 def least_signer(party: Subject) -> IdentityRecord:
@@ -129,7 +135,7 @@ def stand_in(
     state: SortedState, party: Subject, taken: Iterable[IdentityRecord], time_us: int
 ) -> IdentityRecord | None:
     """Returns an identity that could approve for a party, an admin if possible; or None."""
-    others = {each.identity for each in taken}
+    others = {identity_record.identity for identity_record in taken}
     for name in _identities_of(state, party):
         record = None if name in others else find_identity(state, name)
         if record is None or record.revoked or not record.valid_at(time_us):
@@ -156,10 +162,13 @@ def _demands(
     visibility: Visibility[SortedState], operations: Sequence[Operation]
 ) -> Iterator[SignOff]:
     """Yields the signatures that operations need, each in the form of a sign-off."""
-    asker, state, created = visibility.reader, visibility.state, set[str]()
+    asker = visibility.reader
+    state = visibility.state
+    created = set[str]()
     transferred = set[str]()
     for operation in operations:
-        kind, twin_id = operation.WhichOneof("kind") or "", updated_twin(operation)
+        kind = operation.WhichOneof("kind") or ""
+        twin_id = updated_twin(operation)
         message = getattr(operation, kind)
         buyer = operation.transfer_twin.new_owner
         if buyer and (asker.member != buyer or asker.role not in KEEPERS):
@@ -178,7 +187,7 @@ def _demands(
             twin = visibility.load(twin_id)
             yield from _policy_demands(visibility, twin, kind, message)
             objections = _objections(state, twin, asker, operation)
-            yield from _consents(state, [each.contract.version for each in objections])
+            yield from _consents(state, [objection.contract.version for objection in objections])
             yield from _series_demands(visibility, twin, kind, message)
             yield from _consents(state, _mended(state, twin, operation.correct_samples))
             if operation.close_alarm.name in NOTICES:
@@ -195,11 +204,12 @@ def _policy_demands(
     """Yields the demands of a twin's policy. A change of a sign-off needs no released member."""
     access = visibility.access(twin)
     is_repair = kind in ("put_sign_off", "delete_sign_off") and any(
-        each.path == getattr(message, "sign_off", message).path and in_force(each, access.time_us)
-        for each in access.policy.sign_offs
+        sign_off.path == getattr(message, "sign_off", message).path
+        and in_force(sign_off, access.time_us)
+        for sign_off in access.policy.sign_offs
     )
-    for each in _twin_demands(access, visibility.reader, kind, message):
-        yield without_released(visibility.state, each) if is_repair else each
+    for demand in _twin_demands(access, visibility.reader, kind, message):
+        yield without_released(visibility.state, demand) if is_repair else demand
 
 
 def _objections(
@@ -231,7 +241,8 @@ def _custody_demands(
     visibility: Visibility[SortedState], twin: TwinRecord, operation: Operation
 ) -> Iterator[SignOff]:
     """Yields the members that must sign. After a report the owner may stand in for the giver."""
-    asker, record = visibility.reader, find_custody(visibility.state, twin.twin_id)
+    asker = visibility.reader
+    record = find_custody(visibility.state, twin.twin_id)
     members = [twin.owner, operation.hand_over.receiver]
     if operation.HasField("hand_over") and not (
         record and record.report and asker.member != record.custodian
@@ -246,7 +257,8 @@ def _ending_demands(
     visibility: Visibility[SortedState], twin: TwinRecord, operation: Operation
 ) -> Iterator[SignOff]:
     yield _voter_of(twin.owner)
-    followed, rule = bindings(visibility.state, twin).followed, operation.end_rule.rule
+    followed = bindings(visibility.state, twin).followed
+    rule = operation.end_rule.rule
     yield from _consents(visibility.state, [it for it in followed if it.startswith(f"{rule}@")])
 
 
@@ -277,7 +289,7 @@ def _mended(state: SortedState, twin: TwinRecord, correction: Any) -> Iterator[s
         return
     raw = state.get(series_key(twin.twin_id, correction.series))
     latest_us = None if raw is None else SeriesSpan.decode(raw).latest_us
-    if any(each.time_us == latest_us for each in correction.changes):
+    if any(change.time_us == latest_us for change in correction.changes):
         for name in contracts.rules_reading(state, twin).get(correction.series, ()):
             rule = records.VersionRecord.decode(state.get(records.version_key(name)) or b"")
             second = rule.definition.second
@@ -287,8 +299,10 @@ def _mended(state: SortedState, twin: TwinRecord, correction: Any) -> Iterator[s
 
 def _consents(state: SortedState, rules: Iterable[str]) -> Iterator[SignOff]:
     """Yields a demand for each remaining party of some rules."""
-    for terms in filter(None, (binding.find_terms(state, each) for each in rules)):
-        yield from (_voter_of(it) for it in terms.parties if not is_removed(state, MemberName(it)))
+    for terms in filter(None, (binding.find_terms(state, rule) for rule in rules)):
+        yield from (
+            _voter_of(party) for party in terms.parties if not is_removed(state, MemberName(party))
+        )
 
 
 def _voter_of(member: str) -> SignOff:
@@ -332,9 +346,9 @@ def _twin_demands(
         elif kind in ("put_sign_off", "delete_sign_off"):
             yield from filter(None, [access.policy.without_expired(access.time_us).sign_off(path)])
     if kind == "migrate_twin":
-        for each in access.policy.sign_offs:
-            if each.permissions != Permission.TRANSFER and in_force(each, access.time_us):
-                yield each
+        for sign_off in access.policy.sign_offs:
+            if sign_off.permissions != Permission.TRANSFER and in_force(sign_off, access.time_us):
+                yield sign_off
 
 
 def _series_demands(
@@ -343,11 +357,12 @@ def _series_demands(
     """Yields the demands for private series. Who asks to bind one is taken to be no mere writer."""
     if kind not in _OF_SERIES:
         return
-    state, access = visibility.state, visibility.access(twin)
+    state = visibility.state
+    access = visibility.access(twin)
     guard = Guard(twin, access, (visibility.reader,), rebuilding=False)
     owner = getattr(message, "former_owner", "") or twin.owner
-    paths = [series_leaf_key(each) for each in message.series]
-    if owner != twin.owner or not all(manages(guard, each) for each in message.series):
+    paths = [series_leaf_key(series) for series in message.series]
+    if owner != twin.owner or not all(manages(guard, series) for series in message.series):
         yield _demand(owner, of_admin=True)
     if owner == twin.owner:
         yield from access.sign_offs(Permission.ADMINISTER, *paths)
@@ -365,16 +380,28 @@ def _agreeing(
     state: SortedState, twin: TwinRecord, name: str, parties: list[str], message: Any
 ) -> list[str]:
     """Returns the members who must agree to other readers for a series that a rule reads."""
-    series, readers = find_private_series(state, twin.twin_id, name), tuple(message.readers)
+    series = find_private_series(state, twin.twin_id, name)
+    readers = tuple(message.readers)
     if hasattr(message, "former_owner"):
-        owner, every = message.former_owner or twin.owner, series.bindings if series else ()
+        owner = message.former_owner or twin.owner
+        every = series.bindings if series else ()
         lost = frozenset(readers)
-        lists = [it for each in every if each.owner == owner for it in losses(each, lost)]
-        return [each for each in parties if any(contracts.loses_reader(each, *it) for it in lists)]
-    default, wanted = find_default(state, twin.owner, twin.model), (readers, message.keep_days)
+        lists = [
+            loss
+            for series_binding in every
+            if series_binding.owner == owner
+            for loss in losses(series_binding, lost)
+        ]
+        return [
+            party
+            for party in parties
+            if any(contracts.loses_reader(party, *group) for group in lists)
+        ]
+    default = find_default(state, twin.owner, twin.model)
+    wanted = (readers, message.keep_days)
     is_default = default is not None and (default.readers, default.keep_days) == wanted
     known = None if message.reopens else series
-    agreeing = [each for each in parties if contracts.must_agree(each, known, *wanted)]
+    agreeing = [party for party in parties if contracts.must_agree(party, known, *wanted)]
     return agreeing if series or is_default else [twin.owner, *agreeing]
 
 
@@ -382,11 +409,11 @@ def _rights(kind: str, message: Any) -> list[tuple[Permission, str]]:
     """Returns the permissions, with their paths, that an operation on a twin needs."""
     match kind:
         case "create_twin" | "update_twin" | "migrate_twin":
-            rights = [(Permission.WRITE, path_of(each)) for each in message.changes]
+            rights = [(Permission.WRITE, path_of(change)) for change in message.changes]
             return rights + [(Permission.ADMINISTER, "")] * (kind == "migrate_twin")
         case "record" | "bind_series" | "unshare_series" | "erase_series":
             batches = getattr(message, "batches", ())  # the others have `_series_demands`
-            return [(Permission.WRITE, series_leaf_key(each.series)) for each in batches]
+            return [(Permission.WRITE, series_leaf_key(batch.series)) for batch in batches]
         case "correct_samples":
             return [(Permission.CORRECT, series_leaf_key(message.series))]
         case "relate" | "unrelate":

@@ -30,7 +30,9 @@ def condition_rights(
     visibility: Visibility[StateView], approval: ApprovalRecord, twin: TwinRecord, move: Move
 ) -> Visibility[StateView] | None:
     """Returns the rights by which the caller sees a twin's condition; None if it sees none."""
-    state, reader, time_us = visibility.state, visibility.reader, visibility.time_us
+    state = visibility.state
+    reader = visibility.reader
+    time_us = visibility.time_us
     is_receiver = reader.member == move.receiver and reader.role in KEEPERS
     # An approval without a number is a draft, which nobody has signed.
     if not (is_receiver and approval.number and is_offered(state, approval, twin, move)):

@@ -30,9 +30,10 @@ class Move(NamedTuple):
 def moves_in(operations: Iterable[Operation]) -> list[Move]:
     """Returns the first hand-over or sale of each twin to each receiver."""
     moves: dict[tuple[str, str], Move] = {}
-    for each in operations:
-        over, sale = each.hand_over, each.transfer_twin
-        twin_id, receiver = over.twin_id or sale.twin_id, over.receiver or sale.new_owner
+    for operation in operations:
+        over, sale = operation.hand_over, operation.transfer_twin
+        twin_id = over.twin_id or sale.twin_id
+        receiver = over.receiver or sale.new_owner
         if twin_id:
             link = over.container, RelationshipName(over.relationship)
             move = Move(TwinId(twin_id), receiver, not over.twin_id, *link, sale.keeps_custody)
@@ -49,6 +50,6 @@ def is_offered(state: StateView, approval: ApprovalRecord, twin: TwinRecord, mov
     givers = {twin.owner if record is None else record.custodian}
     if record is not None and record.report:
         givers.add(twin.owner)
-    given = [it.answer for it in approval.seats if it.answer and it.answer.approves]
-    signers = (find_identity(state, each.identity) for each in (approval.asked, *given))
-    return any(it and it.member in givers and it.role in KEEPERS for it in signers)
+    given = [seat.answer for seat in approval.seats if seat.answer and seat.answer.approves]
+    signers = (find_identity(state, answer.identity) for answer in (approval.asked, *given))
+    return any(signer and signer.member in givers and signer.role in KEEPERS for signer in signers)

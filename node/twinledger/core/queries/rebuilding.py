@@ -133,7 +133,8 @@ class _CorrectedSeries:
         others = self._others
         if not self._kept:
             return others
-        first_us, last_us = min(self._kept), max(self._kept)
+        first_us = min(self._kept)
+        last_us = max(self._kept)
         kept = SeriesSpan(self._kept_count, first_us, last_us, encode(self._kept[last_us][-1]))
         if others is None:
             return kept
@@ -173,7 +174,8 @@ class ByBlockTime:
 
     def apply(self, operation: ParsedOperation, update: Update) -> dict[bytes, bytes | None]:
         """Does as `add` with a parsed operation, and returns the leaves' records that changed."""
-        draft, twin = Overlay(self), find_twin(self, self._twin_id)
+        draft = Overlay(self)
+        twin = find_twin(self, self._twin_id)
         if twin is not None and twin.version != update.version - 1:
             draft.put(twin_key(self._twin_id), replace(twin, version=update.version - 1).encode())
         operation.kind.apply(draft, operation.value, _context(update))
@@ -190,14 +192,16 @@ class ByBlockTime:
 
     def _correct(self, draft: Overlay, correction: CorrectSamples, update: Update) -> None:
         """Gives a series the span that execution takes from the recounts."""
-        name, times_us = correction.hour.series, {change.time_us for change in correction.changes}
+        name = correction.hour.series
+        times_us = {change.time_us for change in correction.changes}
         key = series_key(self._twin_id, name)
         if (raw := draft.get(key)) is None or not times_us:
             return
         self._corrected.setdefault(name, set()).update(times_us)
         if name not in self._series:
             return
-        model, before = model_of(draft, load_twin(draft, self._twin_id)), SeriesSpan.decode(raw)
+        model = model_of(draft, load_twin(draft, self._twin_id))
+        before = SeriesSpan.decode(raw)
         if (after := self._series[name].correct(correction.changes)) is None:
             draft.delete(key)
             tallies.remove_series(draft, key)

@@ -25,7 +25,7 @@ def segment_notices(
     body = transaction_pb2.TransactionBody.FromString(signed.body)
     origin = pb.Origin(
         transaction_id=receipt.transaction_id,
-        authors=[each.identity for each in body.authors],
+        authors=[author.identity for author in body.authors],
         block_time_us=header.time_us,
         cursor=pb.Cursor(height=header.height, index=index),
     )

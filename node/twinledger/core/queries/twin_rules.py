@@ -41,21 +41,23 @@ class Bindings:
 def moves_of(twin_id: str, operations: Iterable[Operation]) -> list[pb.TwinMove]:
     """Returns the transfers and migrations of a twin among some operations."""
     return [
-        pb.TwinMove(owner=each.transfer_twin.new_owner, model=each.migrate_twin.model)
-        for each in operations
-        if twin_id in (each.transfer_twin.twin_id, each.migrate_twin.twin_id)
+        pb.TwinMove(owner=operation.transfer_twin.new_owner, model=operation.migrate_twin.model)
+        for operation in operations
+        if twin_id in (operation.transfer_twin.twin_id, operation.migrate_twin.twin_id)
     ]
 
 
 def bindings(state: StateView, twin: TwinRecord, moves: Iterable[pb.TwinMove] = ()) -> Bindings:
     """Returns the versions that would bind a twin after some moves, if those succeed."""
-    followed, ended = _in_force(state, binding.load_followed(state, twin.twin_id)), []
+    followed = _in_force(state, binding.load_followed(state, twin.twin_id))
+    ended = []
     accepted = _in_force(state, binding.accepted_versions(state, twin))
     for move in moves:
         after = replace(
             twin, owner=MemberName(move.owner or twin.owner), model=move.model or twin.model
         )
-        earlier, kept = binding.with_followed(accepted, followed), []
+        earlier = binding.with_followed(accepted, followed)
+        kept = []
         accepted = _in_force(state, binding.accepted_versions(state, after))
         for name in earlier:
             if (terms := binding.find_terms(state, name)) is None:
@@ -65,20 +67,22 @@ def bindings(state: StateView, twin: TwinRecord, moves: Iterable[pb.TwinMove] = 
                 kept.append(name)
             elif name not in accepted:
                 ended.append(name)
-        twin, followed = after, sorted(kept, key=records.split_version_name)
+        twin = after
+        followed = sorted(kept, key=records.split_version_name)
     versions = [] if is_removed(state, twin.owner) else binding.with_followed(accepted, followed)
     return Bindings(versions, accepted, followed, ended)
 
 
 def _in_force(state: StateView, versions: Iterable[str]) -> list[str]:
-    return [each for each in versions if binding.is_in_force(state, each)]
+    return [version for version in versions if binding.is_in_force(state, version)]
 
 
 def twin_rules(
     state: StateView, twin: TwinRecord, moves: Sequence[pb.TwinMove], *, with_progress: bool
 ) -> list[pb.TwinRule]:
     """Returns a twin's rules. Their progress shows that a condition on any value was true."""
-    bound, rules = bindings(state, twin, moves), []
+    bound = bindings(state, twin, moves)
+    rules = []
     for name in bound.versions:
         raw = state.get(records.version_key(name)) or b""
         rules.append(pb.TwinRule(version=name, record=raw, followed=name in bound.followed))

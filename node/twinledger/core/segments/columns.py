@@ -37,9 +37,12 @@ def pack_column(numbers: list[int]) -> bytes:
     if not unit:
         return _HEAD.pack(numbers[0], 0, 0)
     offer_interpreter_lock()
-    out, previous, used_bits = BytesWriter(), numbers[0], 0
+    out = BytesWriter()
+    previous = numbers[0]
+    used_bits = 0
     for number in numbers[1:]:
-        step, previous = number - previous, number
+        step = number - previous
+        previous = number
         is_short = -_SHORT_INT < step < _SHORT_INT
         if not is_short:
             step = _wrapped(step)
@@ -48,16 +51,19 @@ def pack_column(numbers: list[int]) -> bytes:
         zigzag = step + step if step >= 0 else -1 - step - step
         used_bits |= zigzag
         write_i64_le(out, zigzag if is_short else _wrapped(zigzag))
-    width, raw = (used_bits.bit_length() + 7) // 8, out.getvalue()
+    width = (used_bits.bit_length() + 7) // 8
+    raw = out.getvalue()
     planes = [raw[plane::_INT_BYTES] for plane in range(width)]
     return _HEAD.pack(numbers[0], unit, width) + b"".join(planes)
 
 
 def _unit(numbers: list[int]) -> int:
     """Returns the greatest common divisor of the differences, or 0 if they all are 0."""
-    unit, previous = 0, numbers[0]
+    unit = 0
+    previous = numbers[0]
     for number in numbers:
-        step, previous = number - previous, number
+        step = number - previous
+        previous = number
         if step != unit:
             unit = math.gcd(unit, step if -_SHORT_INT < step < _SHORT_INT else _wrapped(step))
             if unit == 1:
@@ -86,11 +92,14 @@ def unpack_column(raw: bytes, count: int) -> list[int]:
 def _accumulated(number: int, unit: int, steps: bytes) -> list[int]:
     """Returns a number and those that follow it, given 8 bytes in zigzag form for each step."""
     offer_interpreter_lock()
-    numbers, previous, step = [number], 0, 0
+    numbers = [number]
+    previous = 0
+    step = 0
     for offset in range(0, len(steps), _INT_BYTES):
         signed: int = read_i64_le(steps, offset)
         if signed != previous:
-            zigzag, previous = signed if signed >= 0 else signed + 2**64, signed
+            zigzag = signed if signed >= 0 else signed + 2**64
+            previous = signed
             step = (zigzag + 1 >> 1) * unit
             if zigzag & 1:
                 step = -step
@@ -140,7 +149,7 @@ def from_numbers(kind: int, numbers: list[int]) -> list[Any]:
     """Returns the values of the ints of a kind, or raises BAD_SEGMENT for an unknown kind."""
     if kind <= DECIMALS_MAX:
         scale = _SCALES[kind]
-        return [each / scale for each in numbers]
+        return [number / scale for number in numbers]
     if kind == BITS:
         return list(struct.unpack(f"<{len(numbers)}d", struct.pack(f"<{len(numbers)}q", *numbers)))
     if kind != INTS:

@@ -72,14 +72,17 @@ def write_file(
         LedgerError: BAD_SEGMENT if they exceed a limit; or the error of a value without an
             encoding.
     """
-    rows, digest, parts = [], sha256(), set[int]()
+    rows = []
+    digest = sha256()
+    parts = set[int]()
     for group in _in_pages(leaves):
         row, raw = _compress(Page(group))
         rows.append(row)
         parts.update([leaf.key & PART_MASK for leaf in group])
         digest.update(raw)
         write(raw)
-    ending, root = _ending(rows), _checked_tree(rows, limits).root
+    ending = _ending(rows)
+    root = _checked_tree(rows, limits).root
     if sum(row.length for row in rows) + len(ending) > limits.file_bytes:
         raise bad_segment("it exceeds a limit")
     digest.update(ending)
@@ -95,8 +98,11 @@ def pack(leaves: Iterable[Leaf], limits: FileLimits = SEGMENT) -> tuple[Packed, 
 
 def _in_pages(leaves: Iterable[Leaf]) -> Iterator[list[Leaf]]:
     """Groups leaves so that each group is a subtree, and light unless it is a single leaf."""
-    waiting, weights = list[Leaf](), list[int]()
-    position, weight, room = 0, 0, LEAVES_MAX
+    waiting = list[Leaf]()
+    weights = list[int]()
+    position = 0
+    weight = 0
+    room = LEAVES_MAX
     for leaf in leaves:
         waiting.append(leaf)
         weights.append(_weight(leaf))
@@ -106,7 +112,8 @@ def _in_pages(leaves: Iterable[Leaf]) -> Iterator[list[Leaf]]:
             count = min(room, 1 << fitting.bit_length() - 1)
             yield waiting[:count]
             del waiting[:count], weights[:count]
-            position, weight = position + count, sum(weights)
+            position = position + count
+            weight = sum(weights)
             room = min(position & -position, LEAVES_MAX)
     if waiting:
         yield waiting
@@ -120,7 +127,8 @@ def _weight(leaf: Leaf) -> int:
 
 def _compress(page: Page) -> tuple[PageRow, bytes]:
     raw = page.pack()
-    packed, samples = zlib.compress(raw, 4), sum([len(leaf.values) for leaf in page.leaves])
+    packed = zlib.compress(raw, 4)
+    samples = sum([len(leaf.values) for leaf in page.leaves])
     return PageRow(page.node, len(page.leaves), samples, len(raw), len(packed)), packed
 
 
@@ -202,7 +210,8 @@ class SegmentFile:
 
     def page(self, number: int) -> Page | None:
         """Returns a page, counted from 0; None if it was dropped or is not what its node says."""
-        row, raw = self.rows[number], self._expanded(number)
+        row = self.rows[number]
+        raw = self._expanded(number)
         try:
             page = Page.unpack(raw, row.leaves, row.samples)
         except LedgerError:
@@ -220,7 +229,8 @@ class SegmentFile:
 
     def _expanded(self, number: int) -> bytes:
         """Returns a page's bytes; none unless they are as long as its row says."""
-        row, stream = self.rows[number], zlib.decompressobj()
+        row = self.rows[number]
+        stream = zlib.decompressobj()
         try:
             raw = stream.decompress(self._read(self._offsets[number], row.length), row.expanded + 1)
         except zlib.error:
@@ -258,7 +268,8 @@ class SegmentFile:
 
     def without(self, slots: Sequence[int]) -> Iterator[bytes]:
         """Yields the pieces of a file with the same root, and nothing of some ascending slots."""
-        rows, erased = list(self.rows), set(slots)
+        rows = list(self.rows)
+        erased = set(slots)
         for number, row in enumerate(self.rows):
             raw = self._read(self._offsets[number], row.length)
             if _could_hold(row, slots):

@@ -75,10 +75,13 @@ class _Twins:
 
     def rights(self, twin_id: TwinId, binding: SeriesBinding) -> tuple[TwinTerms, Guard, range]:
         """Returns a binding's terms, the authors' guard, and the times at which that holds."""
-        key, origin = (twin_id, binding.sold), self.entry.origin
+        key = (twin_id, binding.sold)
+        origin = self.entry.origin
         if key not in self._rights:
             terms = terms_before(self, twin_id, binding, origin.height)
-            authors = tuple(filter(None, (find_identity(self, each) for each in origin.authors)))
+            authors = tuple(
+                filter(None, (find_identity(self, author) for author in origin.authors))
+            )
             access = load_access(terms, terms.twin, origin.block_time_us)
             guard = Guard(terms.twin, access, authors, rebuilding=False)
             self._rights[key] = terms, guard, _between(expiries_us(terms), origin.block_time_us)
@@ -126,7 +129,9 @@ class Judge:
     ) -> tuple[list[Leaf], list[Omission]]:
         permits = self._permits.setdefault((entry.origin.authors, entry.corrects), {})
         height, time_us = entry.origin.height, entry.origin.block_time_us
-        counted, omitted, twins = [], [], _Twins(state, entry)
+        counted = []
+        omitted = []
+        twins = _Twins(state, entry)
         for leaf in leaves:
             slot = leaf.key & ~PART_MASK
             permit = permits.get(slot)
@@ -149,18 +154,20 @@ class Judge:
             or sum(map(len, self._permits.values())) + len(self._permits) > _PERMITS_MAX
             or fleet_height != self._fleet_height
         ):
-            self._permits, self._conforms = {}, {}
+            self._permits = {}
+            self._conforms = {}
         if self._permits and revision > self._revision:
             revisions = range(self._revision + 1, revision + 1)
-            twins = {each.twin for each in changes(state, self._collection, revisions)}
+            twins = {change.twin for change in changes(state, self._collection, revisions)}
             for permits in self._permits.values():
-                for slot in [each for each in permits if each >> TWIN_SHIFT in twins]:
+                for slot in [permit for permit in permits if permit >> TWIN_SHIFT in twins]:
                     del permits[slot]
         self._revision, self._fleet_height = revision, fleet_height
 
     def _permit(self, twins: _Twins, slot: int) -> _Permit | None:
         """Returns None unless the slot is a binding of this collection that takes samples."""
-        entry, named = twins.entry, twins.binding(slot)
+        entry = twins.entry
+        named = twins.binding(slot)
         if named is None:
             return None
         (twin_id, series, it), height = named, entry.origin.height
@@ -171,7 +178,8 @@ class Judge:
         to_us = end_us if 0 < it.ended < height else INT_MAX
         borders = [it.begun + 1, it.ended + 1, it.closed + 1]
         heights = _between([*borders, terms.heights.start, terms.heights.stop], height)
-        refusal, conform = _refusal(guard, series, entry), self._conform(terms, series)
+        refusal = _refusal(guard, series, entry)
+        conform = self._conform(terms, series)
         return _Permit(heights, times_us, it.from_us, to_us, refusal, conform)
 
     def _conform(self, terms: TwinTerms, series: str) -> _Conform | None:
@@ -190,15 +198,15 @@ class Judge:
 def expiries_us(terms: TwinTerms) -> list[int]:
     """Returns the first time at which each access rule or sign-off of a twin is out of force."""
     policies = [load_policy(terms, terms.twin.twin_id), *fleet_of_twin(terms, terms.twin).values()]
-    times_us = [each.expires_at_us for policy in policies for each in policy.rules]
-    times_us += [each.expires_at_us for each in policies[0].sign_offs]
-    return [each for each in times_us if each]
+    times_us = [rule.expires_at_us for policy in policies for rule in policy.rules]
+    times_us += [sign_off.expires_at_us for sign_off in policies[0].sign_offs]
+    return [time_us for time_us in times_us if time_us]
 
 
 def _between(borders: list[int], value: int) -> range:
     """Returns the range from the last border at or below a value to the next one."""
-    start = max((each for each in borders if each <= value), default=0)
-    return range(start, min((each for each in borders if each > value), default=INT_MAX))
+    start = max((border for border in borders if border <= value), default=0)
+    return range(start, min((border for border in borders if border > value), default=INT_MAX))
 
 
 def _not_in_model(_value: object) -> None:
@@ -248,7 +256,9 @@ def check_form(leaf: Leaf, day: int, entry: SegmentEntry) -> tuple[int, int, lis
     if entry.corrects:
         times_us, values = _check_corrections(leaf.notes)
     _check_values(values)
-    hour, first_us, last_us = leaf.key & PART_MASK, least(times_us), greatest(times_us)
+    hour = leaf.key & PART_MASK
+    first_us = least(times_us)
+    last_us = greatest(times_us)
     is_within = first_us // HOUR_US == last_us // HOUR_US == day * HOURS + hour
     if not (is_within and entry.hours >> hour & 1):
         raise bad_segment("a time is outside its leaf's hour")
@@ -256,7 +266,8 @@ def check_form(leaf: Leaf, day: int, entry: SegmentEntry) -> tuple[int, int, lis
 
 
 def _check_corrections(notes: list[Any]) -> tuple[list[int], list[Any]]:
-    times_us, values = [], []
+    times_us = []
+    values = []
     for change, reason in map(read_correction, notes):
         read_reason(reason, is_required=True)
         _check_values([change.old])

@@ -85,9 +85,15 @@ def _one_number(tag: bytes, code: str) -> Callable[[int, bytes, int, Any], bytes
 
     Their encodings differ only in some fields, so it fills those in between the constant bytes.
     """
-    body, summary = encode([bytes(16), [0], [0], [], []]), encode([[1, 1, 0, 0, 0.0, 0], bytes(32)])
-    to_salt, to_time, to_value, rest = body[:10], body[26:32], body[40:45] + tag, body[54:]
-    to_min, to_sum, to_hash = summary[:28] + tag, summary[46:47], summary[55:69]
+    body = encode([bytes(16), [0], [0], [], []])
+    summary = encode([[1, 1, 0, 0, 0.0, 0], bytes(32)])
+    to_salt = body[:10]
+    to_time = body[26:32]
+    to_value = body[40:45] + tag
+    rest = body[54:]
+    to_min = summary[:28] + tag
+    to_sum = summary[46:47]
+    to_hash = summary[55:69]
     pack_body = struct.Struct(f">10s16s6sq6s{code}").pack
     pack_figures = struct.Struct(f">x8s29s{code}c{code}cd14s").pack
 

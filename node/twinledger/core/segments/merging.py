@@ -27,21 +27,21 @@ def merge_hours(leaves: Iterable[Leaf]) -> Iterator[Leaf]:
     """Yields one leaf for each key, given leaves in a seal's form, by key and then by segment."""
     for key, group in groupby(leaves, _key):
         merged = Leaf(key)
-        for each in group:
-            merged.times_us += each.times_us
-            merged.values += each.values
-            merged.segments += each.segments
-            merged.notes += each.notes
+        for leaf in group:
+            merged.times_us += leaf.times_us
+            merged.values += leaf.values
+            merged.segments += leaf.segments
+            merged.notes += leaf.notes
         yield merged
 
 
 def seal_leaves(hours: Iterable[Leaf], omissions: Iterable[Omission]) -> Iterator[Leaf]:
     """Yields all leaves of a seal, given the result of `merge_hours` and all that is left out."""
     notes = defaultdict[int, list[Any]](list)
-    for each in sorted(omissions):
-        slot = slot_of(each.first_key)
-        is_of_one = slot == slot_of(each.last_key)
-        notes[slot | OMITTED_PART if is_of_one else MISSING_KEY].append(list(each))
+    for omission in sorted(omissions):
+        slot = slot_of(omission.first_key)
+        is_of_one = slot == slot_of(omission.last_key)
+        notes[slot | OMITTED_PART if is_of_one else MISSING_KEY].append(list(omission))
     omitted = [Leaf(key, notes=notes[key]) for key in sorted(notes)]
     leaves = iter(heapq.merge(_with_days(hours), omitted, key=_key))
     yield next(leaves, Leaf(MISSING_KEY))
@@ -101,24 +101,26 @@ def corrected(leaves: Iterable[Leaf]) -> CorrectedHour:
     is no correction.
     """
     hour = CorrectedHour([], [], [], [], [])
-    corrections, recorded = [], list[tuple[int, int]]()
+    corrections = []
+    recorded = list[tuple[int, int]]()
     for leaf in leaves:
         hour.times_us.extend(leaf.times_us)
         hour.values.extend(leaf.values)
         recorded += [(leaf.key, segment) for segment in leaf.segments]
         corrections += [(leaf.key, SealedCorrection.read(note)) for note in leaf.notes]
-    wanted, withdrawn = {each.change.time_us for _, each in corrections}, set()
+    wanted = {sealed_correction.change.time_us for _, sealed_correction in corrections}
+    withdrawn = set()
     heaps = defaultdict[tuple[int, bytes], list[int]](list)
     for position, time_us in enumerate(hour.times_us):
         if time_us in wanted:
             heaps[time_us, sample_bytes(0, hour.values[position])].append(position)
-    for key, each in corrections:
-        change = each.change
+    for key, correction in corrections:
+        change = correction.change
         candidates = heaps[change.time_us, sample_bytes(0, change.old)]
-        if not candidates or recorded[candidates[0]] > (key, each.segment):
-            hour.ineffective.append(each)
+        if not candidates or recorded[candidates[0]] > (key, correction.segment):
+            hour.ineffective.append(correction)
             continue
-        hour.corrections.append(each)
+        hour.corrections.append(correction)
         position = heapq.heappop(candidates)
         if change.withdrawn:
             withdrawn.add(position)
@@ -126,5 +128,6 @@ def corrected(leaves: Iterable[Leaf]) -> CorrectedHour:
             hour.values[position] = change.new
             heapq.heappush(heaps[change.time_us, sample_bytes(0, change.new)], position)
     kept = [each for each in range(len(hour.values)) if each not in withdrawn]
-    times_us, values = [hour.times_us[it] for it in kept], [hour.values[it] for it in kept]
+    times_us = [hour.times_us[it] for it in kept]
+    values = [hour.values[it] for it in kept]
     return hour._replace(times_us=times_us, values=values, positions=kept)

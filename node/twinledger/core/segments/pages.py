@@ -65,7 +65,8 @@ class Page:
 
         def open_leaf(node: bytes) -> list[bytes]:
             position = bisect_left(self._nodes, node)
-            leaf, salt = self._leaf(position), self._salts[position]
+            leaf = self._leaf(position)
+            salt = self._salts[position]
             if leaf.blank:
                 return []
             if shows_body(leaf):
@@ -79,7 +80,8 @@ class Page:
 
     def pack(self) -> bytes:
         """Returns its bytes, not yet compressed."""
-        leaves, rest = self.leaves, list[object]()
+        leaves = self.leaves
+        rest = list[object]()
         kinds, numbers = _numbers_of(leaves)
         for position, leaf in enumerate(leaves):
             if leaf.blank:
@@ -110,11 +112,9 @@ class Page:
         if type(items) is not list or list(map(type, items)) != [bytes] * 8:
             raise bad_segment("a page is malformed")
         keys, kinds, counts, salts, times, numbers, segments, rest = items
-        keys, counts, rest = (
-            unpack_column(keys, leaves),
-            unpack_column(counts, leaves),
-            decode(rest),
-        )
+        keys = unpack_column(keys, leaves)
+        counts = unpack_column(counts, leaves)
+        rest = decode(rest)
         is_counted = len(kinds) == leaves and min(counts) >= 0 and sum(counts) == samples
         if not is_counted or min(keys) < 0 or not salts or type(rest) is not list:
             raise bad_segment("a page is malformed")
@@ -140,8 +140,11 @@ class _WidePage(Page):
     """A page with one finite number in each leaf. An excerpt makes only the leaves that it has."""
 
     def __init__(self, keys: list[int], times: list[int], values: list[Any], salts: bytes) -> None:
-        self._keys, self._times, self._values = keys, times, values
-        self._packed_salts, self._salts = salts, _unpack_salts(salts, len(keys))
+        self._keys = keys
+        self._times = times
+        self._values = values
+        self._packed_salts = salts
+        self._salts = _unpack_salts(salts, len(keys))
         self._nodes = list(
             map(ONE_NUMBER[type(values[0])], keys, self._salts, times, values, strict=False)
         )
@@ -157,7 +160,8 @@ class _WidePage(Page):
 
 
 def _unpack_salts(raw: bytes, count: int) -> list[bytes]:
-    size, salts = count * SALT_BYTES, raw[1:]
+    size = count * SALT_BYTES
+    salts = raw[1:]
     if raw[0] == 0 and len(salts) == _SEED_BYTES:
         salts = shake_128(salts).digest(size)
     elif raw[0] != 1 or len(salts) != size:
@@ -167,11 +171,11 @@ def _unpack_salts(raw: bytes, count: int) -> list[bytes]:
 
 def _numbers_of(leaves: list[Leaf]) -> tuple[bytearray, list[int]]:
     """Returns the kind of each leaf's values, and the ints of all."""
-    if sum([len(each.values) for each in leaves]) < _FEW_SAMPLES * len(leaves):
-        kind, numbers = columns.to_numbers(concatenated([each.values for each in leaves]))
+    if sum([len(leaf.values) for leaf in leaves]) < _FEW_SAMPLES * len(leaves):
+        kind, numbers = columns.to_numbers(concatenated([leaf.values for leaf in leaves]))
         if kind != OTHERS:
             return bytearray([kind]) * len(leaves), numbers
-    kinds, parts = zip(*(columns.to_numbers(each.values) for each in leaves), strict=True)
+    kinds, parts = zip(*(columns.to_numbers(leaf.values) for leaf in leaves), strict=True)
     return bytearray(kinds), concatenated(list(parts))
 
 
@@ -179,9 +183,11 @@ def _fill(leaves: list[Leaf], kinds: bytes, packed: bytes, rest: Iterator[Any]) 
     """Gives leaves that have their times the rest, whatever their kinds."""
     pairs = list(zip(leaves, kinds, strict=True))
     total = sum(len(leaf.times_us) for leaf, kind in pairs if kind & ~_HAS_NOTES < OTHERS)
-    numbers, start = unpack_column(packed, total), 0
+    numbers = unpack_column(packed, total)
+    start = 0
     for leaf, flagged in pairs:
-        kind, count = flagged & ~_HAS_NOTES, len(leaf.times_us)
+        kind = flagged & ~_HAS_NOTES
+        count = len(leaf.times_us)
         if flagged == _BLANK and not count:
             leaf.blank = _take(rest, bytes, _HASH_BYTES)
         elif kind == OTHERS:

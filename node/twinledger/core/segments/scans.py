@@ -38,10 +38,10 @@ def surely_within(values: object, magnitude_max: float) -> bool:
     """Returns True only for a list of doubles that are no NaN and of no greater magnitude."""
     if not _IS_COMPILED or type(values) is not list:
         return False
-    for each in values:
-        if type(each) is not float:
+    for value in values:
+        if type(value) is not float:
             return False
-        number: float = each
+        number: float = value
         if not -magnitude_max <= number <= magnitude_max:
             return False
     return True
@@ -63,8 +63,8 @@ def types_of(values: Iterable[object]) -> set[object]:
         return set(map(type, values))
     types: set[object] = set()
     previous: object = None
-    for each in values:
-        kind: object = type(each)
+    for value in values:
+        kind: object = type(value)
         if kind is not previous:
             types.add(kind)
             previous = kind
@@ -74,8 +74,8 @@ def types_of(values: Iterable[object]) -> set[object]:
 def concatenated(lists: list[Any]) -> list[Any]:
     """Returns the items of several lists in a new one."""
     items: list[Any] = []
-    for each in lists:
-        items.extend(each)
+    for group in lists:
+        items.extend(group)
     return items
 
 
@@ -84,8 +84,8 @@ def int_bytes(numbers: list[int]) -> bytes:
     if not _IS_COMPILED or sys.byteorder != "little":
         return struct.pack(f"{len(numbers)}q", *numbers)
     out = BytesWriter()
-    for each in numbers:
-        write_i64_le(out, each)
+    for number in numbers:
+        write_i64_le(out, number)
     return out.getvalue()
 
 
@@ -95,7 +95,9 @@ def min_max_sum(numbers: Any) -> list[Any]:
         # Not sum(): it compensates for rounding since 3.12.
         return [min(numbers, default=None), max(numbers, default=None), reduce(add, numbers, 0.0)]
     doubles: list[float] = numbers
-    low, high, total = doubles[0], doubles[0], 0.0
+    low = doubles[0]
+    high = doubles[0]
+    total = 0.0
     for each in doubles:
         if each < low:
             low = each

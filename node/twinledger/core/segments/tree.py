@@ -55,13 +55,15 @@ class Tree:
             larger[(size - 1).bit_length()].append(node)
         if larger and any(left[8:16] >= right[:8] for left, right in pairwise(nodes)):
             raise bad_segment("its keys do not ascend")
-        level, nodes = min(larger, default=0), [] if larger else nodes
+        level = min(larger, default=0)
+        nodes = [] if larger else nodes
         while larger or len(nodes) > 1:
             if level in larger:  # a node begins with its least key
                 nodes = sorted(nodes + larger.pop(level))
             parents = list(map(parent, nodes[::2], nodes[1::2], strict=False))
             self._levels.append((parents, nodes))
-            level, nodes = level + 1, parents + nodes[len(nodes) & ~1 :]
+            level = level + 1
+            nodes = parents + nodes[len(nodes) & ~1 :]
         self.root = nodes[0]
 
     def excerpt(self, keys: Sequence[int], open_end: Callable[[bytes], list[bytes]]) -> list[bytes]:
@@ -121,7 +123,8 @@ class Excerpt:
         if kind == CUT and len(raw) == ROOT_BYTES and raw[:8] <= raw[8:16]:
             self.cuts.append(raw)
             return raw
-        key, summary = int.from_bytes(raw[:8]), raw[8:]
+        key = int.from_bytes(raw[:8])
+        summary = raw[8:]
         if kind == BODY:
             self.leaves[key], salt = read_body(key, raw[8:])
             summary = self.leaves[key].summary(salt)
@@ -133,4 +136,4 @@ class Excerpt:
 
     def hiding(self, keys: Sequence[int]) -> list[bytes]:
         """Returns the cut parts that could hold one of some ascending keys; none if complete."""
-        return [each for each in self.cuts if meets(each, keys)]
+        return [cut for cut in self.cuts if meets(cut, keys)]

@@ -209,9 +209,9 @@ def signed_enough(sign_off: SignOff, authors: Iterable[IdentityRecord]) -> bool:
     """
     free = {party.text for party in sign_off.parties}
     unassigned = [
-        parties_of(each.identity, each.role)
-        for each in authors
-        if not is_rule_version(each.identity)
+        parties_of(author.identity, author.role)
+        for author in authors
+        if not is_rule_version(author.identity)
     ]
     for width in range(_WIDTHS):
         remaining = []

@@ -94,7 +94,8 @@ class Subject:
         parts = _SUBJECT.fullmatch(text)
         if parts is None:
             raise LedgerError(Code.BAD_SUBJECT, excerpt(text))
-        member, identity = parts["member"], parts["identity"]
+        member = parts["member"]
+        identity = parts["identity"]
         role = parts["role"] or parts["any_role"] or parts["custodian_role"]
         return cls(
             text,

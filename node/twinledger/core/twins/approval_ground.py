@@ -37,7 +37,8 @@ def _terms(state: StateView, twin_id: TwinId) -> bytes:
     twin = find_twin(state, twin_id)
     if twin is None:
         return encode(None)
-    policy, fleet = state.get(policy_key(twin_id)), encode_fleet(fleet_of_twin(state, twin))
+    policy = state.get(policy_key(twin_id))
+    fleet = encode_fleet(fleet_of_twin(state, twin))
     binding: list[CanonicalValue] = [*binding_rules(state, twin)]
     terms: list[CanonicalValue] = [twin.owner, twin.model, twin.retired, policy, fleet, binding]
     custody = state.get(custody_key(twin_id))
@@ -58,7 +59,7 @@ def outdated(state: StateView, approval: ApprovalRecord, time_us: int) -> str:
         return f"{approval.asked.identity}, who asked, can no longer sign with the same key"
     if twin_terms_hash(state, approval.twins, approval.salt) != approval.ground:
         twins = approval.twins[0] if len(approval.twins) == 1 else "one of its twins"
-        if any(state.get(custody_key(each)) is not None for each in approval.twins):
+        if any(state.get(custody_key(twin)) is not None for twin in approval.twins):
             return f"the custody, owner, model, access rules or rules of {twins} have changed"
         return f"the owner, model, access rules or rules of {twins} have changed, or it was retired"
     return ""

@@ -311,12 +311,12 @@ def decode_open_list(raw: bytes | None) -> list[OpenEntry]:
 def load_open_list(state: StateView, member: str, time_us: int) -> list[OpenEntry]:
     """Returns a member's approvals that are open at a block time."""
     entries = decode_open_list(state.get(open_list_key(member)))
-    return [each for each in entries if time_us <= each.expires_at_us]
+    return [entry for entry in entries if time_us <= entry.expires_at_us]
 
 
 def store_open_list(state: StateDraft, member: str, entries: Iterable[OpenEntry]) -> None:
     """Stores such a list. An empty one has no leaf."""
-    if packed := b"".join([_OPEN_ENTRY.pack(*each) for each in entries]):
+    if packed := b"".join([_OPEN_ENTRY.pack(*entry) for entry in entries]):
         state.put(open_list_key(member), encode(packed))
     else:
         state.delete(open_list_key(member))
@@ -333,4 +333,6 @@ def close(
     closed = replace(approval, status=status, closed=answer)
     state.put(approval_key(approval.number), closed.encode())
     entries = load_open_list(state, approval.member, time_us)
-    store_open_list(state, approval.member, [it for it in entries if it.number != approval.number])
+    store_open_list(
+        state, approval.member, [entry for entry in entries if entry.number != approval.number]
+    )

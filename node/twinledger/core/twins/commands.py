@@ -75,7 +75,8 @@ class Command:
 
     def to_json(self) -> object:
         """Returns its JSON form, in which the values keep their types."""
-        value, result = value_to_json(self.value), value_to_json(self.result)
+        value = value_to_json(self.value)
+        result = value_to_json(self.result)
         return record_to_json(self, value=value, result=result)
 
     @classmethod

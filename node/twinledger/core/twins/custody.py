@@ -135,7 +135,7 @@ class CustodyEntry:
         """Reads the canonical leaf, or raises DATA_DAMAGED."""
         fields = dict(zip(_ENTRY.keys, split_leaf(_ENTRY, raw), strict=True))
         del fields["salt"]
-        if fields["kind"] not in [each.value for each in CustodyKind]:
+        if fields["kind"] not in [kind.value for kind in CustodyKind]:
             raise LedgerError(Code.DATA_DAMAGED, "the record of a hand-over")
         fields.update(kind=CustodyKind(fields["kind"]), origin=Origin.read(fields["origin"]))
         return CustodyEntry(**fields)
@@ -170,4 +170,4 @@ def custodian_of(state: StateView, twin: TwinRecord) -> MemberName:
 
 def load_entries(state: StateView, twin_id: str, numbers: Iterable[int]) -> list[CustodyEntry]:
     """Returns the entries with these numbers, which must exist."""
-    return [CustodyEntry.decode(state.get(entry_key(twin_id, each)) or b"") for each in numbers]
+    return [CustodyEntry.decode(state.get(entry_key(twin_id, number)) or b"") for number in numbers]

@@ -91,7 +91,7 @@ class EffectRecord:
                 type(index) is type(number) is int
                 and number > 0
                 and authors
-                and all(type(each) is str for each in authors)
+                and all(type(author) is str for author in authors)
             ):
                 return cls(cause_id, index, tuple(map(str, authors)), salt, raw, number)
         raise LedgerError(Code.MALFORMED, "it is no effect of a rule or an approval")

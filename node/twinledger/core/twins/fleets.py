@@ -68,7 +68,7 @@ def fleet_rules(fleet: Mapping[str, Policy]) -> tuple[FleetRule, ...]:
 
 def encode_fleet(fleet: Mapping[str, Policy]) -> bytes:
     """Returns the canonical leaf."""
-    record: dict[str, CanonicalValue] = {name: each.rule_lines for name, each in fleet.items()}
+    record: dict[str, CanonicalValue] = {name: policy.rule_lines for name, policy in fleet.items()}
     return encode(record)
 
 
@@ -104,7 +104,8 @@ def charged_access(
 
     Tallies are cached, so an owner without fleet rules costs no read.
     """
-    key, policy = fleet_key(twin.owner), load_policy(state, twin.twin_id)
+    key = fleet_key(twin.owner)
+    policy = load_policy(state, twin.twin_id)
     custodian = custodian_of(state, twin) if state.tally(CUSTODY_TALLY) else None
     if not state.tally(key):
         return Access(twin.owner, policy, time_us, custodian)
@@ -118,4 +119,4 @@ def charged_access(
 
 def with_model_rules(fleet: Mapping[str, Policy], model: str, rules: Policy) -> dict[str, Policy]:
     """Returns fleet rules in which one model has these. A model without rules is left out."""
-    return {name: each for name, each in {**fleet, model: rules}.items() if each != NO_POLICY}
+    return {name: policy for name, policy in {**fleet, model: rules}.items() if policy != NO_POLICY}

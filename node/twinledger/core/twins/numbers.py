@@ -36,7 +36,8 @@ def add(current: Number, amount: Number) -> Number | None:
     """
     if type(current) is int and type(amount) is int:
         return current + amount if INT_MIN <= current + amount <= INT_MAX else None
-    left, right = as_double(current), as_double(amount)
+    left = as_double(current)
+    right = as_double(amount)
     if left is None or right is None:
         return None
     return left + right if math.isfinite(left + right) else None

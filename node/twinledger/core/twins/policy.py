@@ -97,7 +97,8 @@ class Policy:
 
     def paths_with(self, effect: Effect) -> set[str]:
         """Returns the paths at which a rule or a fleet rule grants, or revokes."""
-        end, keys = f" {effect.name}", (*self._rules, *self._fleet)
+        end = f" {effect.name}"
+        keys = (*self._rules, *self._fleet)
         return {key.partition(" ")[0] for key in keys if key.endswith(end)}
 
     def with_fleet(self, fleet: Mapping[str, Policy], time_us: int) -> Policy:

@@ -224,7 +224,8 @@ class Origin:
         """Reads the canonical map, or raises DATA_DAMAGED."""
         fields: Any = value
         if _ORIGIN.fits(fields):
-            authors, observed = fields["authors"], fields["observed_at"]
+            authors = fields["authors"]
+            observed = fields["observed_at"]
             has_names = all(type(author) is str for author in authors)
             if has_names and (observed is None or isinstance(observed, Timestamp)):
                 return cls(
@@ -294,7 +295,8 @@ class Relationship:
     def read(cls, _twin_id: str, leaf_key: str, record: Mapping[str, Any]) -> Relationship:
         """Reads a leaf of a twin's tree, given its key and its decoded record."""
         _, name, target_id = leaf_key.split("/", 2)
-        origin, properties = Origin.read(record["origin"]), record.get("properties", {})
+        origin = Origin.read(record["origin"])
+        properties = record.get("properties", {})
         return cls(RelationshipName(name), TwinId(target_id), origin, properties)
 
 

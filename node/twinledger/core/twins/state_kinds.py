@@ -628,7 +628,8 @@ def twin_content(twin_id: str, leaves: Iterable[tuple[bytes, bytes]]) -> dict[st
 
 def read_leaf(twin_id: str, key: bytes, raw: bytes) -> tuple[str, object]:
     """Returns the `plural` of a leaf's kind and what reads show of it, as `twin_content` does."""
-    kind, record = twin_leaf_kind(key, Code.DATA_DAMAGED), decode_leaf(raw)
+    kind = twin_leaf_kind(key, Code.DATA_DAMAGED)
+    record = decode_leaf(raw)
     if type(record) is not dict or not kind.has_keys(record.keys() | {"salt"}):
         raise LedgerError(Code.DATA_DAMAGED, f"the record of a {kind.name}")
     return kind.plural, kind.read(twin_id, key.decode("ascii"), record)

@@ -155,7 +155,7 @@ def content_count(state: CountedState, twin_id: TwinId) -> int:
 def meets_content(state: CountedState, twin_id: TwinId, path: str, *, erased: bool) -> bool:
     """Returns whether erased content, or else present content, lies at, above or below a path."""
     key = f"{'erased' if erased else 'present'}/{twin_id}/{path}".encode()
-    return state.tally(key) > 0 or any(state.tally(each + b"/") for each in _folders(key))
+    return state.tally(key) > 0 or any(state.tally(folder + b"/") for folder in _folders(key))
 
 
 def meets_property(state: CountedState, twin_id: TwinId, path: str) -> bool:
@@ -214,7 +214,7 @@ def is_private_series(state: CountedState, twin_id: str, series: str) -> bool:
 def meets_private_series(state: CountedState, twin_id: str, path: str) -> bool:
     """Returns whether a private series lies at, above or below a path without its top."""
     key = f"private/{twin_id}/telemetry/{path}".encode()
-    return state.tally(key) > 0 or any(state.tally(each + b"/") for each in _folders(key))
+    return state.tally(key) > 0 or any(state.tally(folder + b"/") for folder in _folders(key))
 
 
 def _folders(key: bytes) -> Iterator[bytes]:

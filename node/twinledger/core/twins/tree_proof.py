@@ -99,7 +99,8 @@ def _raised(subtree: _Subtree, depth: int) -> _Subtree:
     """Returns the subtree at a smaller depth that has the same leaves and only empty siblings."""
     if subtree.is_leaf:
         return subtree
-    raised, turns = subtree.hash, _number(subtree.path)
+    raised = subtree.hash
+    turns = _number(subtree.path)
     for level in range(subtree.depth - 1, depth - 1, -1):
         right = turns >> (MAX_DEPTH - 1 - level) & 1
         raised = node_hash(EMPTY, raised) if right else node_hash(raised, EMPTY)

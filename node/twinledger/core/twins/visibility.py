@@ -145,15 +145,17 @@ class Visibility[State_co: StateView]:
     def reads_approval(self, approval: ApprovalRecord) -> bool:
         """Returns whether the caller asked for or answered an approval, or may read all of it."""
         answers = [approval.asked, *(seat.answer for seat in approval.seats if seat.answer)]
-        if self.whole or any(each.identity == self.reader.identity for each in answers):
+        if self.whole or any(answer.identity == self.reader.identity for answer in answers):
             return True
         messages = approval.messages()
         # A twin that does not exist yet will belong to the asker's member.
-        new = {each.create_twin.twin_id for each in messages if each.HasField("create_twin")}
+        new = {
+            message.create_twin.twin_id for message in messages if message.HasField("create_twin")
+        }
         own = {each for each in new if find_twin(self.state, TwinId(each)) is None}
         if approval.member != self.reader.member or self.reader.role not in KEEPERS:
             own.clear()
-        return all(self._reads_operation(each, own) for each in messages)
+        return all(self._reads_operation(message, own) for message in messages)
 
     def shows_rules_of(self, twin: TwinRecord, approval: ApprovalRecord) -> bool:
         """Returns whether the caller sees a twin, or is asked about it by somebody who does.
@@ -162,8 +164,10 @@ class Visibility[State_co: StateView]:
         """
         if self.shows(twin):
             return True
-        given = [it.answer for it in approval.seats if it.answer and it.answer.approves]
-        signers = (find_identity(self.state, it.identity) for it in (approval.asked, *given))
+        given = [seat.answer for seat in approval.seats if seat.answer and seat.answer.approves]
+        signers = (
+            find_identity(self.state, answer.identity) for answer in (approval.asked, *given)
+        )
         is_asked = approval.seat_of(self.reader) is not None
         return is_asked and any(map(self.access(twin).shows, filter(None, signers)))
 
@@ -181,14 +185,15 @@ class Visibility[State_co: StateView]:
 
     def policy(self, twin: TwinRecord) -> tuple[tuple[Rule, ...], tuple[SignOff, ...], bool]:
         """Returns the rules and sign-offs that the caller may see, and whether there are others."""
-        policy, twin_id = self.access(twin).policy, twin.twin_id
+        policy = self.access(twin).policy
+        twin_id = twin.twin_id
         rules = tuple(
             rule for rule in policy.rules if self.sees_rule(twin_id, rule.path, [rule.subject.text])
         )
         sign_offs = tuple(
-            each
-            for each in policy.sign_offs
-            if self.sees_rule(twin_id, each.path, [party.text for party in each.parties])
+            sign_off
+            for sign_off in policy.sign_offs
+            if self.sees_rule(twin_id, sign_off.path, [party.text for party in sign_off.parties])
         )
         return rules, sign_offs, (rules, sign_offs) != (policy.rules, policy.sign_offs)
 
@@ -196,9 +201,12 @@ class Visibility[State_co: StateView]:
         """Returns whether the caller administers a rule's path or is one of its subjects."""
         if self.whole:
             return True
-        access, reader = self._find(twin_id), self.reader
+        access = self._find(twin_id)
+        reader = self.reader
         own = access.subjects(reader) if access else subjects_of(reader.identity, reader.role)
-        return any(it in own for it in subjects) or self._may(twin_id, Permission.ADMINISTER, path)
+        return any(subject in own for subject in subjects) or self._may(
+            twin_id, Permission.ADMINISTER, path
+        )
 
     def _may(self, twin_id: TwinId, permission: Permission, path: str) -> bool:
         access = self._find(twin_id)

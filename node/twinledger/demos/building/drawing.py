@@ -23,7 +23,8 @@ def sheet(
     _structure(pen, house, girder)
 
     width, _, length = girder.size
-    large, small = ImageFont.load_default(44), ImageFont.load_default(30)
+    large = ImageFont.load_default(44)
+    small = ImageFont.load_default(30)
     left, top = 860, 200
     pen.text((left, 50), f"{girder.name}, revision {revision}", _INK, large)
     pen.text((left, 112), f"dated {dated.day} {dated:%B %Y}", _INK, small)

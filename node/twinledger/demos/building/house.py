@@ -57,7 +57,7 @@ def _model(firm: str) -> Any:
 def count_objects() -> int:
     """Counts the objects of all files. One that several files have counts once."""
     models = [_model(firm) for firm in FILES]
-    return len({it.GlobalId for each in models for it in each.by_type("IfcObjectDefinition")})
+    return len({it.GlobalId for model in models for it in model.by_type("IfcObjectDefinition")})
 
 
 def structure() -> list[Element]:

@@ -50,7 +50,7 @@ class Project:
 async def play(stage: Stage) -> Ending:
     """Plays the story."""
     structure = house.structure()
-    girders = [each for each in structure if each.is_girder]
+    girders = [element for element in structure if element.is_girder]
     early, late = (girders[1:2], girders[-1:]) if stage.short else (girders[:4], girders[4:])
     ordered = early + late
 
@@ -89,12 +89,13 @@ async def play(stage: Stage) -> Ending:
 
 def names(girders: Sequence[Element]) -> str:
     """Returns the girders' names as a phrase."""
-    return ", ".join(each.name for each in girders)
+    return ", ".join(girder.name for girder in girders)
 
 
 async def share_model(project: Project) -> dict[str, str]:
     """Has each designing firm import its IFC file, and returns the twin of each firm's design."""
-    stage, designs = project.stage, {}
+    stage = project.stage
+    designs = {}
     everyone_reads = operations.rule("everyone", [Permission.READ])
     for firm, name in house.FILES.items():
         (stage.folder / name).write_bytes(house.published(firm))
@@ -102,7 +103,7 @@ async def share_model(project: Project) -> dict[str, str]:
         plan = await ledger.imports.plan(stage.folder / name, attach_for=READERS)
         await ledger.imports.run(plan)
         (revision,) = plan.revisions
-        own = [each.id for each in revision.added]
+        own = [change.id for change in revision.added]
         await ledger.submit(*(operations.put_rule(each, everyone_reads) for each in own))
         shared = f" Another firm brought {revision.shared} more first." if revision.shared else ""
         stage.say(f"The firm {firm} imports {name}: {len(revision.added)} elements.{shared}")
@@ -113,7 +114,9 @@ async def share_model(project: Project) -> dict[str, str]:
 async def count_model(project: Project, designs: Mapping[str, str]) -> list[Figure]:
     """Counts the elements and files that the contractor gets."""
     ledger = await project.client("contractor")
-    elements = [each async for each in ledger.twins.summaries() if each.model.startswith("Ifc")]
+    elements = [
+        summary async for summary in ledger.twins.summaries() if summary.model.startswith("Ifc")
+    ]
     intact = 0
     for firm, design in designs.items():
         copy = project.stage.folder / f"from-{firm}.ifc"
@@ -135,17 +138,17 @@ async def issue(
     """Issues drawings and the depth, as modelled or new, in one transaction of both designers."""
     ledger = await project.client("structure")
     changes = []
-    for each in girders:
-        design = {DEPTH: depth or each.size[1]}
-        sheet = drawing.sheet(project.structure, each, design[DEPTH], revision, dated)
-        path = sheet_path(project, each, revision)
+    for girder in girders:
+        design = {DEPTH: depth or girder.size[1]}
+        sheet = drawing.sheet(project.structure, girder, design[DEPTH], revision, dated)
+        path = sheet_path(project, girder, revision)
         path.write_bytes(sheet)
         changes.append(
             await ledger.content.stage_file(
-                each.id, path, name=DRAWING, readers=READERS, observed_at=dated
+                girder.id, path, name=DRAWING, readers=READERS, observed_at=dated
             )
         )
-        changes.append(operations.update_twin(each.id, desired=design, observed_at=dated))
+        changes.append(operations.update_twin(girder.id, desired=design, observed_at=dated))
     keys = [project.stage.devnet.layout.identity(f"{x}/admin") for x in ("structure", "architect")]
     await ledger.submit(*changes, authors=keys)
 
@@ -157,21 +160,27 @@ def sheet_path(project: Project, girder: Element, revision: str) -> Path:
 
 async def require_sign_offs(project: Project, girders: Sequence[Element]) -> None:
     """Makes design and drawing the two designers' together, and order and work the contractor's."""
-    write, contractor = [Permission.WRITE], "member:contractor"
+    write = [Permission.WRITE]
+    contractor = "member:contractor"
     rules = [operations.rule("member:architect", write, path="desired")]
     sign_offs = [operations.sign_off(2, DESIGNERS, write, path=x) for x in ("desired", "file")]
     for path in (f"reported/{ORDERED}", f"reported/{DEPTH}"):
         rules.append(operations.rule(contractor, write, path=path))
         sign_offs.append(operations.sign_off(1, [contractor], write, path=path))
     await project.firms["structure"].submit(
-        *(operations.put_rule(each.id, rule) for each in girders for rule in rules),
-        *(operations.put_sign_off(each.id, one) for each in girders for one in sign_offs),
+        *(operations.put_rule(girder.id, rule) for girder in girders for rule in rules),
+        *(
+            operations.put_sign_off(girder.id, sign_off)
+            for girder in girders
+            for sign_off in sign_offs
+        ),
     )
 
 
 async def change_alone(project: Project, girder: Element) -> int:
     """Has single firms try to change the design. Returns the number of attempts."""
-    architect, engineer = await project.client("architect"), await project.client("structure")
+    architect = await project.client("architect")
+    engineer = await project.client("structure")
     slimmer = operations.update_twin(girder.id, desired={DEPTH: 160})
     attempts = {
         "The architect alone makes a girder slimmer": architect.submit(slimmer),
@@ -205,8 +214,8 @@ async def report(project: Project, girders: Sequence[Element], path: str, dated:
     """Has the contractor record an order or finished work, with the depths of the IFC file."""
     await project.firms["contractor"].submit(
         *(
-            operations.update_twin(each.id, set={path: each.size[1]}, observed_at=dated)
-            for each in girders
+            operations.update_twin(girder.id, set={path: girder.size[1]}, observed_at=dated)
+            for girder in girders
         ),
         public=True,  # a girder's drawing is private
     )
@@ -240,7 +249,8 @@ async def adjudicate(
     project: Project, early: Sequence[Element], late: Sequence[Element]
 ) -> list[Figure]:
     """Has the contractor prove each girder's history, from which the adjudicator decides."""
-    stage, at_fault = project.stage, list[str]()
+    stage = project.stage
+    at_fault = list[str]()
     for girder in (*early, *late):
         proof = f"{girder.name}.proof"
         history = await project.firms["contractor"].prove(proofs.history(girder.id))
@@ -256,7 +266,8 @@ async def adjudicate(
 
 async def compare_drawings(project: Project, girder: Element) -> list[Figure]:
     """Checks both sides' drawings against the proof of the one that held at the order."""
-    stage, figures = project.stage, []
+    stage = project.stage
+    figures = []
     order, _ = await dispute.first_order(project.firms["contractor"], girder.id)
     question = (girder.id, "--file", DRAWING, "--at", order.origin.height, "--out", "drawing.proof")
     await stage.run("twin", "prove", *question, "--as", "contractor/admin")

@@ -74,9 +74,11 @@ async def play(stage: Stage) -> Ending:
     with stage.step("The insurer gets one file, and needs no installation to check it"):
         facts = await stage.evidence(WARM_BOX, "--alarm", "excursion")
 
-    quarantined = [it for it in boxes if (await maker.twins.get(it)).reported["quality"] != "good"]
+    quarantined = [
+        box for box in boxes if (await maker.twins.get(box)).reported["quality"] != "good"
+    ]
     serials = [each.partition(".")[2] for each in quarantined]
-    holders = [(await maker.custody.get(each)).custodian for each in boxes]
+    holders = [(await maker.custody.get(box)).custodian for box in boxes]
     return Ending(
         [
             Figure("boxes with the hospital", holders.count("hospital"), len(boxes)),
@@ -101,7 +103,7 @@ async def register(maker: Ledger, boxes: Sequence[str]) -> None:
     """Adds the model and the contract, and creates the boxes with that model."""
     await maker.models.add(Path(__file__).with_name("models.json"))
     await maker.rules.add(CONTRACT, accept=True)
-    await maker.submit(*(op.create_twin(it, model=BOX, set={"quality": "good"}) for it in boxes))
+    await maker.submit(*(op.create_twin(box, model=BOX, set={"quality": "good"}) for box in boxes))
 
 
 async def load(
@@ -118,12 +120,12 @@ async def receive(stage: Stage, pharmacy: Ledger, logger: Ledger, numbers: Seque
     event = passage("receiving", "swift", "hospital", ARRIVAL)
     path = write_document(stage.folder / "hospital-receives.json", [event])
     plan = await pharmacy.imports.plan(path, parties=PARTIES)
-    events = [report(each, "Temperature", "CEL", temperatures(each)) for each in numbers]
+    events = [report(number, "Temperature", "CEL", temperatures(number)) for number in numbers]
     await load(stage, logger, "temperatures", events)
     events = [report(WARM_NUMBER, "Speed", "KMH", speeds())]
     await load(stage, logger, "speeds", events, readers=["custodian"])
     unwarned = await stage.attempt("The pharmacy signs its plan", pharmacy.imports.run(plan))
-    (offer,) = [each async for each in pharmacy.approvals.list()]
+    (offer,) = [approval async for approval in pharmacy.approvals.list()]
     seen = (await pharmacy.approvals.preview(offer.number)).alarm_height
     await pharmacy.approvals.approve(offer.number, offer.hash, seen=seen, reservation="a warm box")
     stage.say("It looks at the alarm, and accepts with a reservation.")

@@ -32,7 +32,7 @@ def load_readings(*, short: bool) -> list[Reading]:
     rows = csv.DictReader(read_data("machine", "temperature.csv.gz").decode().splitlines())
     readings = [Reading(_time(row["timestamp"]), float(row["value"])) for row in rows]
     start, end = _SHORT_FORM
-    return [each for each in readings if not short or start <= each.time < end]
+    return [reading for reading in readings if not short or start <= reading.time < end]
 
 
 def stretches(readings: Sequence[Reading], limit: float, size: int) -> Iterator[list[Reading]]:

@@ -69,7 +69,8 @@ async def play(stage: Stage) -> Ending:
 
 async def agree_on_service(stage: Stage) -> None:
     """Creates the machine. The service company may read it, and its rule binds it."""
-    plant, service = await stage.connect("plant/admin"), await stage.connect("service/admin")
+    plant = await stage.connect("plant/admin")
+    service = await stage.connect("service/admin")
     await plant.models.add(Path(__file__).with_name("models.json"))
     await plant.twins.create(MACHINE, model="dtmi:plant:Machine;1")
     operators = "member:service:operator"
@@ -146,7 +147,8 @@ class Analyst:
 
 async def check_passport(stage: Stage, readings: Sequence[Reading]) -> list[Figure]:
     """Exports the machine's whole history, and verifies it as it is and with a changed reading."""
-    proof, forged = stage.folder / "passport.proof", stage.folder / "forged.proof"
+    proof = stage.folder / "passport.proof"
+    forged = stage.folder / "forged.proof"
     await stage.run("twin", "prove", MACHINE, "--history", "--out", proof)
     verdict = await stage.verify(proof.name)
     stage.say(verdict["summary"][0])
@@ -205,13 +207,14 @@ async def count_warnings(stage: Stage, readings: Sequence[Reading]) -> list[Figu
     mirror = await stage.mirror()
     card = await mirror.get(f"/api/v1/twins/{PREDICTOR}/score", "insurer/admin")
     firings = await mirror.get(f"/api/v1/firings?twin={MACHINE}", "insurer/admin")
-    record, predictions = card["anomaly"], card["predictions"]
+    record = card["anomaly"]
+    predictions = card["predictions"]
     orders_us = [each["time_us"] for each in firings["items"] if not each["failed"]]
     by_rule = [lead_us(each["time_us"], orders_us) for each in record["events"]]
     by_model = [each["lead_us"] for each in record["events"]]
-    matching = sum(each["input_check"] == "matches" for each in predictions)
+    matching = sum(prediction["input_check"] == "matches" for prediction in predictions)
     return [
-        Figure("incidents", len(by_model), sum(each.time in INCIDENTS for each in readings)),
+        Figure("incidents", len(by_model), sum(reading.time in INCIDENTS for reading in readings)),
         Figure("announced by the rule", len(by_rule) - by_rule.count(None), note=leads(by_rule)),
         Figure("announced by the model", record["caught"], note=leads(by_model)),
         Figure("false alarms of the model", record["false_alarms"]),
@@ -223,7 +226,7 @@ async def count_warnings(stage: Stage, readings: Sequence[Reading]) -> list[Figu
 
 def lead_us(incident_us: int, warnings_us: Sequence[int]) -> int | None:
     """Returns how long before an incident the first warning within the horizon came, if any."""
-    before_us = (incident_us - each for each in warnings_us)
+    before_us = (incident_us - warning_us for warning_us in warnings_us)
     return max((us for us in before_us if 0 <= us <= HORIZON_HOURS * HOUR_US), default=None)
 
 
@@ -251,7 +254,7 @@ async def has_readings(ledger: Ledger, count: int) -> bool:
 
 async def work_orders(ledger: Ledger) -> set[str]:
     """Returns the ids of the work orders."""
-    return {each.id async for each in ledger.twins.summaries(model="label:WorkOrder")}
+    return {summary.id async for summary in ledger.twins.summaries(model="label:WorkOrder")}
 
 
 def narrate(stage: Stage, time: datetime, event: str) -> None:

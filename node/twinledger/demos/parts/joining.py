@@ -7,7 +7,8 @@ from twinledger.devnet.updating import refresh_profile
 
 async def join(stage: Stage, member: str, *, voter: str) -> None:
     """Has the first member propose a newcomer and `voter` approve; returns once its node votes."""
-    layout, node = stage.devnet.layout, f"{member}-1"
+    layout = stage.devnet.layout
+    node = f"{member}-1"
     request = f"{member}/join.json"
     peer, client = (f"{HOST}:{port}" for port in free_ports(2))
     await stage.run(

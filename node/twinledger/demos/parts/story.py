@@ -31,8 +31,10 @@ async def play(stage: Stage) -> Ending:
     """Plays the story."""
     fleet = make_fleet(short=stage.short)
     keys = await stage.admit(dict.fromkeys(("maker/line", "garage/desk"), "operator"))
-    maker, line = await stage.connect("maker/admin"), await stage.connect("maker/line")
-    supplier, garage = await stage.connect("supplier/admin"), await stage.connect("garage/desk")
+    maker = await stage.connect("maker/admin")
+    line = await stage.connect("maker/line")
+    supplier = await stage.connect("supplier/admin")
+    garage = await stage.connect("garage/desk")
     await maker.models.add(Path(__file__).with_name("models.json"))
 
     with stage.step(f"The supplier ships {len(fleet.lots)} lots of air bag inflators"):
@@ -95,12 +97,12 @@ def shipment(lot: str, inflators: Sequence[str], supplier: str) -> list[Operatio
     """Creates a lot and its inflators, which the maker and the garage may then fit."""
     rights = [Permission.READ, Permission.WRITE, Permission.RELATE]
     changes = [op.create_twin(lot, model=LOT, set={"quantity": len(inflators), "state": "shipped"})]
-    for each in inflators:
+    for inflator in inflators:
         changes += [
-            op.create_twin(each, model=INFLATOR, set={"state": "in stock"}),
-            op.relate(lot, "contains", each),
-            op.put_rule(each, op.rule("member:maker", rights)),
-            op.put_rule(each, op.rule("member:garage", rights)),
+            op.create_twin(inflator, model=INFLATOR, set={"state": "in stock"}),
+            op.relate(lot, "contains", inflator),
+            op.put_rule(inflator, op.rule("member:maker", rights)),
+            op.put_rule(inflator, op.rule("member:garage", rights)),
         ]
     both = op.sign_off(2, [f"member:{supplier}", "member:maker"], [Permission.RELATE])
     return [*changes, op.put_sign_off(lot, both)]
@@ -149,14 +151,16 @@ def remedies(recalled: Twins, new_inflators: Sequence[str]) -> list[Repair]:
 
 async def commit(ledger: Ledger, transactions: Iterable[Any]) -> int:
     """Sends independent transactions; returns the height at which all are certified."""
-    results = [each async for each in ledger.submit_many(transactions, wait=Wait.CERTIFIED)]
-    return max(each.receipt.height for each in results)
+    results = [result async for result in ledger.submit_many(transactions, wait=Wait.CERTIFIED)]
+    return max(result.receipt.height for result in results)
 
 
 def drop_twin(file: Path, twin_id: str, copy: str) -> None:
     """Writes a copy of a trace without one twin. Every signature in it is still valid."""
     bundles = decode_trace(file.read_bytes())
-    kept = [each for each in bundles if getattr(Bundle.decode(each).claim, "id", "") != twin_id]
+    kept = [
+        bundle for bundle in bundles if getattr(Bundle.decode(bundle).claim, "id", "") != twin_id
+    ]
     file.with_name(copy).write_bytes(encode_trace(kept))
 
 
@@ -176,10 +180,12 @@ def cars_in(twins: Twins) -> set[str]:
 
 def recall_figures(fleet: Fleet, recalled: Twins, as_built: Twins) -> list[Figure]:
     """Compares the authority's file with the input, and with the factory's records."""
-    cars, listed = cars_in(recalled), cars_in(as_built)
-    truly, at_first = fleet.affected(), fleet.affected(repaired=False)
+    cars = cars_in(recalled)
+    listed = cars_in(as_built)
+    truly = fleet.affected()
+    at_first = fleet.affected(repaired=False)
     states = [twin["reported"]["state"] for twin in recalled if twin["model"] == INFLATOR]
-    tally = ", ".join(f"{states.count(each)} {each}" for each in sorted(set(states)))
+    tally = ", ".join(f"{states.count(state)} {state}" for state in sorted(set(states)))
     return [
         Figure("inflators in the file", len(states), len(fleet.lots[BAD_LOT]), tally),
         Figure("cars recalled", len(cars), len(truly), f"of {len(fleet.cars)}"),

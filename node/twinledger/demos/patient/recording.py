@@ -28,7 +28,8 @@ class Window:
     @property
     def beats(self) -> list[int]:
         """The positions of the levels that are the first highest of their neighbourhood."""
-        reach, levels = round(_BEAT_SECONDS_MIN * self.rate_hz), self.levels
+        reach = round(_BEAT_SECONDS_MIN * self.rate_hz)
+        levels = self.levels
         return [
             at
             for at in range(reach, len(levels) - reach)
@@ -60,7 +61,8 @@ class Window:
         from matplotlib.figure import Figure  # noqa: PLC0415 - slow, and only for one picture
 
         figure = Figure(figsize=(8, 1.9), layout="tight")
-        axes, beats = figure.subplots(), self.beats
+        axes = figure.subplots()
+        beats = self.beats
         seconds = [at / self.rate_hz for at in range(len(self.levels))]
         axes.plot(seconds, self.levels, color="#2b6a94", linewidth=1)
         axes.plot(
@@ -76,6 +78,7 @@ def load_windows() -> list[Window]:
     """Returns the recording, cut into windows; data/README.md names its source."""
     _, *rows = csv.reader(read_data("patient", "recording.csv.xz").decode().splitlines())
     span = datetime.fromisoformat(rows[-1][0]) - datetime.fromisoformat(rows[0][0])
-    rate_hz, levels = len(rows) / span.total_seconds(), [int(level) for _, level in rows]
+    rate_hz = len(rows) / span.total_seconds()
+    levels = [int(level) for _, level in rows]
     size = round(WINDOW_SECONDS * rate_hz)
     return [Window(levels[at : at + size], rate_hz) for at in range(0, len(levels) - size, size)]

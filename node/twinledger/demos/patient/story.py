@@ -49,7 +49,8 @@ async def play(stage: Stage) -> Ending:
     await stage.admit(
         {DOCTOR: "operator", MONITOR: "device", ASSESSOR: "operator", SALES: "operator"}
     )
-    doctor, clinic = await stage.connect(DOCTOR), await stage.connect("clinic/admin")
+    doctor = await stage.connect(DOCTOR)
+    clinic = await stage.connect("clinic/admin")
 
     with stage.step("Two patients are admitted, and consent to a year of sharing with the insurer"):
         ada, ben = await _admit(stage, clinic)
@@ -107,9 +108,12 @@ async def _consent(clinic: Ledger, patient: Patient, until: datetime) -> None:
 
 def _pulses(patient: Patient, windows: Sequence[Window], seconds_apart: float) -> list[str]:
     """Returns the monitor's Observations, dated as if the last window had just ended."""
-    now, step = datetime.now(UTC), timedelta(seconds=seconds_apart)
+    now = datetime.now(UTC)
+    step = timedelta(seconds=seconds_apart)
     times = [now - each * step for each in reversed(range(len(windows)))]
-    return [it.observation(patient.id, time) for it, time in zip(windows, times, strict=True)]
+    return [
+        window.observation(patient.id, time) for window, time in zip(windows, times, strict=True)
+    ]
 
 
 async def _report(stage: Stage, name: str, observations: Sequence[str], reader: str) -> None:
@@ -157,7 +161,8 @@ async def _erase(stage: Stage, doctor: Ledger, patient: Patient) -> list[Figure]
 
 async def _reads(name: str, stage: Stage, identity: str, patient: Patient, expected: int) -> Figure:
     """Counts the pulses that an identity can read and that are the ones in the recording."""
-    reader, samples = await stage.connect(identity), Samples()
+    reader = await stage.connect(identity)
+    samples = Samples()
     await reader.linearize()
     with suppress_codes(*_REFUSALS):
         (series,) = (await reader.twins.get(patient.twin)).private_series

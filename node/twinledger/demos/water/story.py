@@ -48,7 +48,7 @@ class Waterworks:
     @property
     def tank(self) -> Element:
         """The tank behind the pipe."""
-        return next(each for each in self.network.elements if each.twin_id == TANK)
+        return next(element for element in self.network.elements if element.twin_id == TANK)
 
     def time_us(self, step: int) -> int:
         """Returns the devices' time at a step of the day."""
@@ -105,7 +105,7 @@ async def _build(stage: Stage) -> Waterworks:
         for author, operations in build(network, gateways, start_us).items():
             await ledger.submit(*operations, authors=[keys[author]])
     maintenance = await stage.connect("maintenance/admin")
-    for pump in (each for each in network.elements if each.kind is Kind.PUMP):
+    for pump in (element for element in network.elements if element.kind is Kind.PUMP):
         await maintenance.access.grant(pump.twin_id, "member:utility", [Permission.READ])
     stage.say(f"Net3 has {len(network.elements)} elements; {len(gateways)} gateways report them.")
     return Waterworks(network, gateways, keys, start_us)
@@ -124,11 +124,11 @@ async def _plan_repair(
     junctions = sum(twin.id.startswith("junction-") for twin in trace.twins)
     stage.say(f"{junctions} junctions lie downstream. While it is closed, {TANK} drains.")
     inputs = {
-        each.twin_id: await ledger.predictions.read(
-            each.twin_id, READING[each.kind], works.time_us(_CLOSING_STEP)
+        element.twin_id: await ledger.predictions.read(
+            element.twin_id, READING[element.kind], works.time_us(_CLOSING_STEP)
         )
-        for each in works.network.elements
-        if each.kind in {Kind.TANK, Kind.PUMP}
+        for element in works.network.elements
+        if element.kind in {Kind.TANK, Kind.PUMP}
     }
     newest = {twin: samples.values[-1] for twin, samples in inputs.items()}
     for hour in REOPENING_HOURS:
@@ -184,7 +184,8 @@ async def _leader(stage: Stage) -> tuple[NodeView, int]:
 
 def _counts(works: Waterworks, counted: Tally, steps: int) -> list[Figure]:
     """Returns what the nodes' blocks hold, beside what the gateways had to report."""
-    readings, transactions = steps * len(works.network.elements), steps * len(works.gateways)
+    readings = steps * len(works.network.elements)
+    transactions = steps * len(works.gateways)
     return [
         Figure("readings on the ledger", counted.updates, readings),
         Figure("their transactions", counted.confirmed, transactions, "on all four nodes"),

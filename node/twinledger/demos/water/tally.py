@@ -111,7 +111,9 @@ def count_blocks(blocks: Iterable[BlockContents]) -> NodeChain:
         ValueError: A height is missing, or there is no block at all.
     """
     effects: Counter[TransactionId] = Counter()
-    height, head, updates = -1, b"", 0
+    height = -1
+    head = b""
+    updates = 0
     for block in blocks:
         if block.height != height + 1:
             raise ValueError(f"block {height + 1} is missing: {block.height} came instead")

@@ -42,8 +42,11 @@ def inputs_for(view: View, twin_id: str, rule: str, version: int) -> Inputs:
 def reads_inputs(view: View, twin_id: str, inputs: Inputs) -> bool:
     """Returns whether the access rules let the reader read all of them."""
     second = inputs.condition.rule.second
-    keys = [(twin_id, RELATIONSHIP_PREFIX + it) for it in (second.relationships if second else ())]
-    keys += [(it.twin_id, it.key) for it in inputs.sources]
+    keys = [
+        (twin_id, RELATIONSHIP_PREFIX + relationship)
+        for relationship in (second.relationships if second else ())
+    ]
+    keys += [(source.twin_id, source.key) for source in inputs.sources]
     return view.visibility.whole or all(view.visibility.reads(TwinId(a), b) for a, b in keys)
 
 
@@ -75,7 +78,9 @@ def unreadable(view: View, source: Source, head: Head) -> list[tuple[int, int, s
 
 def _overhangs(view: View, source: Source, head: Head) -> list[tuple[int, int, str]]:
     periods = [  # until the keeper has deleted what rests on them
-        it[:3] for it in source.overhangs if it.is_after(head.height, head.time_us)
+        overhang[:3]
+        for overhang in source.overhangs
+        if overhang.is_after(head.height, head.time_us)
     ]
     if (bound := source.bound) and bound.hidden:
         key = unreadable, bound.number, view.height
@@ -90,8 +95,8 @@ def sees_private(view: View, row: Alarm, head: Head) -> bool:
     inputs = inputs_for(view, row.twin_id, row.rule, row.rule_version)
     return (
         reads_inputs(view, row.twin_id, inputs)
-        and any(it.bound for it in inputs.sources)
-        and not any(_rests_on_unreadable(view, row, it, head) for it in inputs.sources)
+        and any(source.bound for source in inputs.sources)
+        and not any(_rests_on_unreadable(view, row, source, head) for source in inputs.sources)
     )
 
 
@@ -100,5 +105,5 @@ def _rests_on_unreadable(view: View, row: Alarm, source: Source, head: Head) -> 
     # Two bindings can have one period, and the mirror may have lost only one of them.
     left_out = used.keys() - (used - Counter(holes(view, source.bound, head) if used else ()))
     return any(row.rests_on(*it, left_out) for it in used) or any(
-        row.rests_on(*it[:2]) for it in _overhangs(view, source, head)
+        row.rests_on(*overhang[:2]) for overhang in _overhangs(view, source, head)
     )

@@ -77,7 +77,8 @@ class Backdrop:
 
 def of_chart(view: View, chart: Chart, period: Period) -> Backdrop:
     """Returns the backdrop of a period, by the rules that bind the twin now."""
-    limits, episodes = list[Limit](), dict[str, Page[Spell]]()
+    limits = list[Limit]()
+    episodes = dict[str, Page[Spell]]()
     for name in binding_rules(view.state, view.twin(chart.twin_id)):
         rule, version = split_version_name(name)
         condition = condition_of(view, rule, version)
@@ -89,14 +90,14 @@ def of_chart(view: View, chart: Chart, period: Period) -> Backdrop:
                 view, rule, chart.twin_id, limit=EPISODES_MAX, **period._asdict()
             )
     every = custody.tenures(view, [chart.twin_id], Holder.CUSTODIAN)[chart.twin_id]
-    tenures = [each for each in every if period.within(each.period)] if every[1:] else []
+    tenures = [tenure for tenure in every if period.within(tenure.period)] if every[1:] else []
     return Backdrop(tuple(limits), episodes, tuple(tenures))
 
 
 def alarmed(view: View, twin_id: str) -> dict[str, Spell]:
     """Returns the episode of the latest open alarm by the key that shows it, the latest first."""
     alarms = queries.page(view, AlarmFilter(twin_id=twin_id), limit=_ALARMS_EXAMINED).items
-    spells = [(each.episode, each.rule) for each in alarms if each.episode and each.rule]
+    spells = [(alarm.episode, alarm.rule) for alarm in alarms if alarm.episode and alarm.rule]
     result: dict[str, Spell] = {}
     for spell, name in sorted(spells, key=lambda each: -each[0].start_us):
         condition = condition_of(view, *split_version_name(name))
@@ -109,7 +110,7 @@ def _limits(
     view: View, chart: Chart, period: Period, name: str, condition: Condition
 ) -> Iterator[Limit]:
     inputs = inputs_of(view, condition, chart.twin_id, rules.version(view, name).height)
-    own = {each.column: each for each in inputs.sources}
+    own = {source.column: source for source in inputs.sources}
     change = conversion(own[chart.key].unit, chart.unit) if chart.key in own else None
     if change is None:
         return
@@ -136,8 +137,8 @@ def _comparisons(
         yield from _comparisons(node.arguments[0], key, negated=not negated)
     elif node.case in (AND, OR):
         joint = AND if (node.case == AND) != negated else OR
-        for each in node.arguments:
-            for sign, other, joints in _comparisons(each, key, negated=negated):
+        for argument in node.arguments:
+            for sign, other, joints in _comparisons(argument, key, negated=negated):
                 yield sign, other, {joint, *joints}
     elif node.name in _NEGATED:
         sign, (left, right) = _NEGATED[node.name] if negated else node.name, node.arguments
@@ -157,8 +158,8 @@ def _steps(view: View, twin_id: str, key: str, period: Period) -> list[Step]:
     """Returns the numbers of a property during a period; none if the reader may not read it."""
     first = twins.values_at(view, key, twin_ids=[twin_id], time_us=period.from_us).values()
     later = samples.page(view, twin_id, key, limit=_STEPS_MAX, **period._asdict())
-    steps = [(period.from_us, number_in(each.value)) for each in first]
-    steps += [(each.time_us, number_in(each.value)) for each in later.items]
+    steps = [(period.from_us, number_in(point.value)) for point in first]
+    steps += [(sample.time_us, number_in(sample.value)) for sample in later.items]
     change = schema.changes.c
     removals = select(change.time_us).filter_by(twin_id=twin_id, key=key, removed=True)
     removals = removals.where(period.includes(change.time_us), change.height <= view.height)

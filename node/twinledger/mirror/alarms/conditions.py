@@ -100,15 +100,19 @@ class Troubled(NamedTuple):
 def troubled(view: View, where: Filter = EVERY_TWIN, limit: int = TROUBLED_MAX) -> Troubled:
     """Returns first those whose alarms go on, then by the newest alarm, by report and by mark."""
     with coverage.opened_stores(view) as stores:
-        heads = (it.heads(AlarmFilter(twins=where), None) for it in listings_of(view, stores))
+        heads = (
+            listing.heads(AlarmFilter(twins=where), None) for listing in listings_of(view, stores)
+        )
         alarmed, is_cut = _alarmed(view, merged(heads), limit)
         doubts = queries.doubts(view, stores, queries.OPEN)
     reported = view.rows(_in_use(view, where, custody.reported()).limit(limit + 1))
     query = marks.candidates()
     query = query.where(rights.reads(view, query.selected_columns.twin_id, marks.KEY))
     rows = view.rows(_in_use(view, where, query).limit(_ROWS_MAX))
-    rules = {*islice(dict.fromkeys(it.authors for it in rows), _RULES_MAX)}
-    marked = [it for it in rows if it.authors in rules and marks.is_mark(view, it.authors, it.key)]
+    rules = {*islice(dict.fromkeys(row.authors for row in rows), _RULES_MAX)}
+    marked = [
+        row for row in rows if row.authors in rules and marks.is_mark(view, row.authors, row.key)
+    ]
     twin_ids = [*dict.fromkeys([*alarmed, *(it.twin_id for it in (*reported, *marked))])]
     if is_cut := is_cut or len(rows) == _ROWS_MAX or len(rules) == _RULES_MAX:
         doubts.append(TOO_MANY)
@@ -117,17 +121,22 @@ def troubled(view: View, where: Filter = EVERY_TWIN, limit: int = TROUBLED_MAX) 
 
 def _alarmed(view: View, heads: Iterator[Entry], limit: int) -> tuple[list[str], bool]:
     """Returns one twin more than a limit, and whether too many alarms kept it from that."""
-    twin_ids, holding, count = dict[str, None](), list[Alarm](), 0
+    twin_ids = dict[str, None]()
+    holding = list[Alarm]()
+    count = 0
     while len(twin_ids) <= limit and count < _ROWS_MAX and (head := next(heads, None)):
         twin_ids[head.key.twin_id], count = None, count + 1
         holding += [head.row] if head.row and head.row.holds else []
-    urgent = (it.twin_id for it in holding[:_HOLDING_MAX] if access.reads_figures(view, it))
+    urgent = (
+        alarm.twin_id for alarm in holding[:_HOLDING_MAX] if access.reads_figures(view, alarm)
+    )
     return [*dict.fromkeys([*urgent, *twin_ids])], count == _ROWS_MAX
 
 
 def _in_use(view: View, where: Filter, query: Select[Any]) -> Select[Any]:
     """Narrows a query to the visible twins that meet a filter and are not retired."""
-    twin, twin_id = alias(schema.twins, "troubled").c, query.selected_columns.twin_id
+    twin = alias(schema.twins, "troubled").c
+    twin_id = query.selected_columns.twin_id
     is_in_use = select(twin.twin_id).where(twin.twin_id == twin_id, ~twin.retired).exists()
     return query.where(is_in_use, Selection.of(view, where).includes(twin_id)).order_by(twin_id)
 
@@ -135,11 +144,21 @@ def _in_use(view: View, where: Filter, query: Select[Any]) -> Select[Any]:
 def of_twins(view: View, twin_ids: Sequence[str]) -> dict[str, TwinCondition]:
     """Returns the conditions of a page of twins. Raises TWIN_NOT_FOUND."""
     with coverage.opened_stores(view) as stores:
-        marked, alarms = marks.of_twins(view, twin_ids), _alarms(view, stores, twin_ids)
-        doubts = {it: queries.doubts(view, stores, AlarmFilter(twin_id=it)) for it in twin_ids}
+        marked = marks.of_twins(view, twin_ids)
+        alarms = _alarms(view, stores, twin_ids)
+        doubts = {
+            twin_id: queries.doubts(view, stores, AlarmFilter(twin_id=twin_id))
+            for twin_id in twin_ids
+        }
     return {
-        it: _of_twin(view, view.twin(it), alarms[it], marked[it], is_checked=not doubts[it])
-        for it in twin_ids
+        twin_id: _of_twin(
+            view,
+            view.twin(twin_id),
+            alarms[twin_id],
+            marked[twin_id],
+            is_checked=not doubts[twin_id],
+        )
+        for twin_id in twin_ids
     }
 
 
@@ -149,22 +168,24 @@ def _alarms(
     """Asks for all twins at once, and again only for those that may have several alarms."""
     together = AlarmFilter(twins=Filter(twin_ids=tuple(twin_ids)))
     listings = listings_of(view, stores)
-    every = merged(it.entries(together, None, _ALARMS_AT_ONCE) for it in listings)
-    entries, result = [*islice(every, _ALARMS_AT_ONCE)], dict[str, list[AlarmGroup]]()
+    every = merged(listing.entries(together, None, _ALARMS_AT_ONCE) for listing in listings)
+    entries = [*islice(every, _ALARMS_AT_ONCE)]
+    result = dict[str, list[AlarmGroup]]()
     for twin_id in twin_ids:
-        own = [it for it in entries if it.key.twin_id == twin_id]
+        own = [entry for entry in entries if entry.key.twin_id == twin_id]
         if len(own) > 1 or len(entries) == _ALARMS_AT_ONCE:
             page = queries.groups(view, AlarmFilter(twin_id=twin_id), limit=_NAMES_MAX + 1)
             result[twin_id] = [*page.items]
         else:
-            result[twin_id] = [AlarmGroup(1, queries.described(view, it, None)) for it in own]
+            result[twin_id] = [AlarmGroup(1, queries.described(view, entry, None)) for entry in own]
     return result
 
 
 def _of_twin(
     view: View, twin: TwinRecord, alarms: list[AlarmGroup], marked: list[Mark], *, is_checked: bool
 ) -> TwinCondition:
-    watching, silence = silences.watching(view, twin), silences.of_twin(view, twin)
+    watching = silences.watching(view, twin)
+    silence = silences.of_twin(view, twin)
     reasons = {
         Calm.RETIRED: twin.retired,
         Calm.HIDDEN: _is_hidden(view, twin, watching.values()),
@@ -174,7 +195,9 @@ def _of_twin(
         Calm.UNWATCHED: not watching,
     }
     marked = [
-        it for it in marked if not twin.retired and view.visibility.reads(twin.twin_id, it.key)
+        mark
+        for mark in marked
+        if not twin.retired and view.visibility.reads(twin.twin_id, mark.key)
     ]
     has_moved = find_custody(view.state, twin.twin_id) is not None
     return TwinCondition(
@@ -200,8 +223,8 @@ def _is_hidden(view: View, twin: TwinRecord, watching: Iterable[Condition]) -> b
         return False
     denied = view.visibility.access(twin).policy.paths_with(Effect.REVOKE)
     paths = [EVENTS, *(it for it in denied if it.startswith(f"{EVENTS}/"))]
-    paths += [key for it in watching for key in marks.keys_of(it.rule)]
-    if not all(view.visibility.reads(twin.twin_id, it) for it in paths):
+    paths += [key for condition in watching for key in marks.keys_of(condition.rule)]
+    if not all(view.visibility.reads(twin.twin_id, path) for path in paths):
         return True
     earlier = marks.possible_keys(view, twin.twin_id)
     return not all(view.visibility.reads(twin.twin_id, it) for it in earlier)

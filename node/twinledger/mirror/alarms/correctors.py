@@ -46,7 +46,7 @@ def correction_of(view: View, row: Alarm, *, is_private: bool) -> AlarmCorrectio
     def up_to(height: int) -> list[tuple[Origin, str]]:
         past = replace(view, height=min(view.height, height))
         kinds = (_public, _private) if is_private else (_public,)
-        return [it for each in wanted for kind in kinds for it in kind(past, each)]
+        return [it for lookup in wanted for kind in kinds for it in kind(past, lookup)]
 
     every = earlier = up_to(view.height)
     if any(it.height > row.corrected_height for it, _ in every):
@@ -61,14 +61,15 @@ def correction_of(view: View, row: Alarm, *, is_private: bool) -> AlarmCorrectio
 
 def _rest_us(view: View, row: Alarm, *, is_private: bool) -> int:
     """Returns the length of the other alarms into which corrections have split its episode."""
-    it, names = episode_schema.alarms.c, ("twin_id", "name", "rule", "rule_version", "kind")
+    it = episode_schema.alarms.c
+    names = ("twin_id", "name", "rule", "rule_version", "kind")
     query = select(func.sum(it.held_us)).where(
         *(it[name] == getattr(row, name) for name in (*names, "recorded_start_us")),
         it.alarm_id != row.alarm_id,
         it.state.in_([AlarmState.OPEN.value, AlarmState.CLOSED.value]),
     )
     with coverage.opened_stores(view) as stores:
-        own = (each.connection for each in stores if each.is_private == is_private)
+        own = (store.connection for store in stores if store.is_private == is_private)
         return sum(int(each.scalar(query) or 0) for each in own)
 
 
@@ -81,18 +82,19 @@ def is_outdated(view: View, row: Alarm, *, is_private: bool) -> bool:
         return False
     inputs = access.inputs_for(view, row.twin_id, row.rule, row.rule_version)
     if not is_private:
-        inputs = replace(inputs, sources=[replace(it, bound=None) for it in inputs.sources])
+        inputs = replace(inputs, sources=[replace(source, bound=None) for source in inputs.sources])
     period = (0, block_time_us(view, height)) if row.kind == Kind.TOTAL else _period(row)
-    wanted, last = [Lookup(it, period[0], period[1] + 1, False) for it in inputs.series], []
+    wanted = [Lookup(series, period[0], period[1] + 1, False) for series in inputs.series]
+    last = []
     with suppress_codes(*OLD_SAMPLES):  # a lake that is down must hold up no alarm
         wanted = corrections.with_previous(view, inputs, *period)  # that may lengthen it
     with suppress_codes(*OLD_SAMPLES):
         last = corrections.newest(view, wanted, 1)
-    is_later = any(it.height > max(height, row.corrected_height) for it in last)
+    is_later = any(correction.height > max(height, row.corrected_height) for correction in last)
     if not is_later and row.kind == Kind.EPISODE:
         span = period[0], max(period[1], row.time_us)
         with suppress_codes(*OLD_SAMPLES):
-            is_later = any(has_later(view, it, span, height) for it in inputs.series)
+            is_later = any(has_later(view, series, span, height) for series in inputs.series)
     return is_later and not _is_tracked(view, row, is_private=is_private)
 
 
@@ -123,12 +125,13 @@ def _is_tracked(view: View, row: Alarm, *, is_private: bool) -> bool:
 def _period(row: Alarm) -> tuple[int, int]:
     """Returns the times that an alarm is about, with and without corrections."""
     starts = row.from_us, row.start_us, row.recorded_start_us
-    return min(it for it in starts if it is not None), row.reach_us
+    return min(start for start in starts if start is not None), row.reach_us
 
 
 def _public(view: View, lookup: Lookup) -> Iterator[tuple[Origin, str]]:
     """Yields the last correction of each author, the newest first."""
-    columns, name = schema.corrections.c, lookup.source.key.removeprefix(SERIES_PREFIX)
+    columns = schema.corrections.c
+    name = lookup.source.key.removeprefix(SERIES_PREFIX)
     own = select(schema.corrections).filter_by(twin_id=lookup.source.twin_id)
     query = own.with_only_columns(last := func.max(columns.version)).where(
         columns.series == name,

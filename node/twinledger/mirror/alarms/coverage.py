@@ -57,11 +57,14 @@ def opened_stores(view: View) -> Iterator[list[Store]]:
         # The twins that are looked up next give away which of them have private alarms.
         if private is not None and hidden_parameters.hide(view.connection):
             connections.append(private)
-        stores = (Store(it, read_head(it), it is private) for it in connections)
+        stores = (
+            Store(connection, read_head(connection), connection is private)
+            for connection in connections
+        )
         yield [
-            it
-            for it in stores
-            if it.head.height > view.newest_height or it.head.is_on_chain(view.connection)
+            store
+            for store in stores
+            if store.head.height > view.newest_height or store.head.is_on_chain(view.connection)
         ]
 
 
@@ -69,7 +72,7 @@ def _heads(view: View, stores: list[Store]) -> list[Head]:
     """Returns how far each store that has anything to do has come."""
     if not all_rows(view.connection, "SELECT 1 FROM rule_versions LIMIT 1"):
         return []
-    heads = {it.is_private: it.head for it in stores}
+    heads = {store.is_private: store.head for store in stores}
     return [heads.get(it, Head()) for it in {False, view.has_private_series}]
 
 
@@ -78,7 +81,7 @@ def waits_for(view: View, height: int | None = None) -> int | None:
     height = view.height if height is None else height
     with opened_stores(view) as stores:
         heads = _heads(view, stores)
-    is_near = any(it.height < height or 0 < it.unchecked <= _AWAITED_MAX for it in heads)
+    is_near = any(head.height < height or 0 < head.unchecked <= _AWAITED_MAX for head in heads)
     return height if is_near else None
 
 
@@ -86,7 +89,7 @@ def has_checked(view: View, height: int, twin_ids: Collection[str]) -> bool:
     """Returns whether the alarms of some twins rest on all their readings up to a height."""
     if not all_rows(view.connection, "SELECT 1 FROM rule_versions LIMIT 1"):
         return True
-    is_private = any(bindings.keys_of_twin(view, each) for each in twin_ids)
+    is_private = any(bindings.keys_of_twin(view, twin_id) for twin_id in twin_ids)
     query = "SELECT twin_id FROM episode_tracks WHERE backlog != ''"
     with opened_stores(view) as stores:
         by_kind = {it.is_private: it for it in stores}
@@ -101,7 +104,8 @@ def has_checked(view: View, height: int, twin_ids: Collection[str]) -> bool:
 
 async def wait(mirror: Mirror, identity: str) -> None:
     """Waits a moment until the blocks that a mirror has now show in its alarms."""
-    until_s, height = time.monotonic() + WAIT_S, None
+    until_s = time.monotonic() + WAIT_S
+    height = None
     while time.monotonic() < until_s:
         if (report := mirror.follower.progress.episodes) and report.problem:
             return
@@ -112,16 +116,18 @@ async def wait(mirror: Mirror, identity: str) -> None:
 
 def lateness(view: View, stores: list[Store]) -> list[str]:
     """Returns a warning if blocks or twins wait to be checked. It ignores the tracks' backlogs."""
-    heads, query = _heads(view, stores), "SELECT count(*) FROM episode_tracks WHERE backlog != ''"
-    if heads and view.has_private_series and not any(it.is_private for it in stores):
+    heads = _heads(view, stores)
+    query = "SELECT count(*) FROM episode_tracks WHERE backlog != ''"
+    if heads and view.has_private_series and not any(store.is_private for store in stores):
         return [_NO_FOLDER]
     due_us = view.visibility.time_us - _LAG_US
     is_late = any(
-        it.height < view.height and (not it.height or block_time_us(view, it.height + 1) < due_us)
-        for it in heads
+        head.height < view.height
+        and (not head.height or block_time_us(view, head.height + 1) < due_us)
+        for head in heads
     ) or any(
-        it.head.unchecked and it.head.unchecked > all_rows(it.connection, query)[0][0]
-        for it in stores
+        store.head.unchecked and store.head.unchecked > all_rows(store.connection, query)[0][0]
+        for store in stores
     )
     return [UNDER_WAY] if is_late else []
 
@@ -160,7 +166,9 @@ def _blind_spots(view: View, store: Store, tracks: list[tuple[str, str, int]]) -
         if not inputs.condition.names:
             continue
         sources = inputs.sources if store.is_private else ()
-        own = {why for it in sources for _, _, why in access.unreadable(view, it, store.head)}
+        own = {
+            why for source in sources for _, _, why in access.unreadable(view, source, store.head)
+        }
         if not access.reads_inputs(view, twin_id, inputs):
             own = (
                 {"you may not read the rule's inputs"}

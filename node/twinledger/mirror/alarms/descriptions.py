@@ -96,7 +96,8 @@ def is_corrected_away(view: View, row: Alarm | None) -> bool:
     """Returns whether the reader can see that a correction has left no long episode of an alarm."""
     if not (row and row.corrected_height and not row.holds and access.reads_figures(view, row)):
         return False
-    spell, condition = _episode(view, row), condition_of(view, row.rule, row.rule_version)
+    spell = _episode(view, row)
+    condition = condition_of(view, row.rule, row.rule_version)
     return (
         not spell
         or spell.held_us < condition.duration_us
@@ -123,7 +124,8 @@ def _event(view: View, twin_id: str, version: int) -> RaisedAlarm:
     row = view.row(select(*columns, json).filter_by(twin_id=twin_id, version=version))
     rights.confirm(view, row.twin_id, [f"{EVENTS}/{row.name}"])
     has_value = row.json is not None and large_values.may_decode(view, row.json)
-    value, origin = large_values.decode(view, row.json) if has_value else None, origin_of(row)
+    value = large_values.decode(view, row.json) if has_value else None
+    origin = origin_of(row)
     is_notice = row.rule and value == row.authors  # a device could raise the same name
     return RaisedAlarm(
         twin_id=row.twin_id,
@@ -168,7 +170,8 @@ def _closing(view: View, twin_id: str, version: int | None) -> AlarmClosing | No
 def _episode(view: View, row: Alarm) -> Spell | None:
     if row.start_us is None:
         return None
-    held_us, condition = row.held_us or 0, condition_of(view, row.rule, row.rule_version)
+    held_us = row.held_us or 0
+    condition = condition_of(view, row.rule, row.rule_version)
     tail_us = max((row.end_us or view.visibility.time_us) - (row.counted_us or 0), 0)
     is_too_short = held_us + tail_us < condition.duration_us
     is_too_short &= bool(row.end_us or row.corrected_height)  # else the clock has opened it

@@ -112,11 +112,20 @@ def time_out_of_range(
         subjects = _cut(view, subjects, holding, period, is_given, warnings)
         _find_samples(view, subjects)
         _find_blanks(view, subjects)
-        parts = (_exposure(view, it) for it in subjects)
+        parts = (_exposure(view, subject) for subject in subjects)
         every = by_twin_and_member(parts)
-    every.sort(key=lambda it: (-it.held_us, -it.episodes, not it.not_checked, it.twin_id))
-    for reason in sorted({reason for it in every for reason in it.not_checked})[:_NAMED_MAX]:
-        own = (it for it in every if reason in it.not_checked)
+    every.sort(
+        key=lambda exposure: (
+            -exposure.held_us,
+            -exposure.episodes,
+            not exposure.not_checked,
+            exposure.twin_id,
+        )
+    )
+    for reason in sorted({reason for exposure in every for reason in exposure.not_checked})[
+        :_NAMED_MAX
+    ]:
+        own = (exposure for exposure in every if reason in exposure.not_checked)
         twin_ids = [
             *dict.fromkeys(it.twin_id + f" with {it.member}" * bool(it.member) for it in own)
         ]
@@ -125,11 +134,11 @@ def time_out_of_range(
     page = paging.page(*split(every[first:], limit, lambda _: [first + limit]))
     return Exposure(
         rule=rule,
-        twins=len({it.twin_id for it in every}),
-        affected=len({it.twin_id for it in every if it.episodes}),
-        held_us=sum(it.held_us for it in every),
-        unconfirmed_us=sum(it.unconfirmed_us for it in every),
-        gap_us=sum(it.gap_us for it in every),
+        twins=len({exposure.twin_id for exposure in every}),
+        affected=len({exposure.twin_id for exposure in every if exposure.episodes}),
+        held_us=sum(exposure.held_us for exposure in every),
+        unconfirmed_us=sum(exposure.unconfirmed_us for exposure in every),
+        gap_us=sum(exposure.gap_us for exposure in every),
         complete=not warnings,
         items=tuple(page.items),
         next=page.next,
@@ -149,7 +158,7 @@ def _cut(
     warnings: list[str],
 ) -> list[_Subject]:
     """Returns a subject for each part of a twin's time that counts, and adds to the warnings."""
-    by_twin = {it.track.twin_id: it for it in subjects}
+    by_twin = {subject.track.twin_id: subject for subject in subjects}
     shares, notes = holding.cut(view, [*by_twin], period)
     warnings += notes
     if subjects and not shares and holding:
@@ -181,22 +190,23 @@ def episodes(
     """
     check_limit(limit)
     paging = Paging.resume(view, after, ("episodes", rule, twin_id), int)
-    period, spells = _period(view, from_us, to_us), list[Spell]()
+    period = _period(view, from_us, to_us)
+    spells = list[Spell]()
     if paging.position:
         period = Period(period.from_us, min(period.to_us, paging.position[0]))
     with opened_stores(view) as stores:
         subjects, warnings = _subjects(view, stores, rule, twin_id)
-        for it in subjects:
-            for start_us, end_us, reason in it.blind:
+        for subject in subjects:
+            for start_us, end_us, reason in subject.blind:
                 if period.within(Period(start_us, end_us)):
                     spells.append(Spell(start_us, _end(end_us), not_checked=reason))
-            for clear in it.clear():
+            for clear in subject.clear():
                 if part := period.within(clear):
                     query = f"SELECT * {_NEAR} ORDER BY start_us DESC LIMIT {limit + 1:d}"
-                    rows = all_rows(it.store.connection, query, *it.near(part))
-                    spells += [_spell(it, episode_of(row), clear) for row in rows]
-    spells.sort(key=lambda it: -it.start_us)
-    page = paging.page(*split(spells, limit, lambda it: [it.start_us]))
+                    rows = all_rows(subject.store.connection, query, *subject.near(part))
+                    spells += [_spell(subject, episode_of(row), clear) for row in rows]
+    spells.sort(key=lambda spell: -spell.start_us)
+    page = paging.page(*split(spells, limit, lambda spell: [spell.start_us]))
     return replace(page, warnings=tuple(warnings))
 
 
@@ -218,7 +228,8 @@ def _subjects(
     rules.require_rule(view, rule)
     key = (rule, view.twin(twin_id).twin_id) if twin_id else (rule,)
     query = f"SELECT * FROM episode_tracks WHERE rule = ?{' AND twin_id = ?' * bool(twin_id)}"
-    subjects, warnings = dict[str, _Subject](), coverage.lateness(view, stores)
+    subjects = dict[str, _Subject]()
+    warnings = coverage.lateness(view, stores)
     for store in stores:
         for track in map(Track.of_row, all_rows(store.connection, query, *key)):
             refuse_when_late(view.connection)
@@ -235,39 +246,41 @@ def _subjects(
 
 def _find_blind(view: View, subjects: Sequence[_Subject]) -> None:
     lost = list[tuple[_Subject, int, str, Lookup]]()
-    for it in subjects:
+    for subject in subjects:
         refuse_when_late(view.connection)
-        track = it.track
+        track = subject.track
         inputs = inputs_of(view, condition_of(view, track.rule, track.rule_version), track.twin_id)
         if not access.reads_inputs(view, track.twin_id, inputs):
-            it.blind = [(0, END_US, "you may not read the rule's inputs")]
+            subject.blind = [(0, END_US, "you may not read the rule's inputs")]
             continue
-        it.inputs = inputs
+        subject.inputs = inputs
         for stale in track.backlog:
-            it.blind.append((stale.from_us, END_US if stale.column else stale.to_us, _UNDER_WAY))
+            subject.blind.append(
+                (stale.from_us, END_US if stale.column else stale.to_us, _UNDER_WAY)
+            )
         until_us = END_US
         if track.until_height:
             until_us = block_time_us(view, track.until_height)
-            it.blind.append((until_us, END_US, _ENDED))
+            subject.blind.append((until_us, END_US, _ENDED))
         if inputs.condition.has_samples:
-            it.cut_us = min(until_us, inputs.end_us)
-        for source in inputs.sources if it.store.is_private else ():
-            periods = access.unreadable(view, source, it.store.head)
-            lost += [(it, a, why, Lookup(source, b, END_US, False)) for a, b, why in periods]
+            subject.cut_us = min(until_us, inputs.end_us)
+        for source in inputs.sources if subject.store.is_private else ():
+            periods = access.unreadable(view, source, subject.store.head)
+            lost += [(subject, a, why, Lookup(source, b, END_US, False)) for a, b, why in periods]
         if track.backlog and any(
-            access.unreadable(view, each, it.store.head) for each in inputs.sources
+            access.unreadable(view, each, subject.store.head) for each in inputs.sources
         ):
-            it.blind = [(0, END_US, _UNDER_WAY)]  # its periods are the times of hidden samples
+            subject.blind = [(0, END_US, _UNDER_WAY)]  # its periods are the times of hidden samples
     following = nearest(view, [it[3] for it in lost], 1)  # a hidden value holds until then
-    for (it, from_us, reason, _), later in zip(lost, following, strict=True):
-        it.blind.append((from_us, later[0][0] if later else END_US, reason))
+    for (subject, from_us, reason, _), later in zip(lost, following, strict=True):
+        subject.blind.append((from_us, later[0][0] if later else END_US, reason))
 
 
 def _find_samples(view: View, subjects: Sequence[_Subject]) -> None:
     wanted = [
-        (it, Lookup(source, *it.period, as_recorded=False))
-        for it in subjects
-        for source in (it.inputs.sources if it.inputs else ())
+        (subject, Lookup(source, *subject.period, as_recorded=False))
+        for subject in subjects
+        for source in (subject.inputs.sources if subject.inputs else ())
         if is_series(source.key)
     ]
     for count in (1, -1):
@@ -280,28 +293,29 @@ def _find_samples(view: View, subjects: Sequence[_Subject]) -> None:
 def _find_blanks(view: View, subjects: Sequence[_Subject]) -> None:
     """Looks for a tenth of the period without readings. In a large fleet, only at its ends."""
     wanted = list[tuple[_Subject, list[Lookup]]]()
-    for it in subjects:
-        if not (it.inputs and it.times_us):
+    for subject in subjects:
+        if not (subject.inputs and subject.times_us):
             continue
-        first_us, last_us, period, is_given = (
-            min(it.times_us),
-            max(it.times_us),
-            it.period,
-            it.is_given,
-        )
+        first_us = min(subject.times_us)
+        last_us = max(subject.times_us)
+        period = subject.period
+        is_given = subject.is_given
         from_us = period.from_us if is_given[0] else first_us
         to_us = min(period.to_us, view.visibility.time_us) if is_given[1] else last_us
         step_us = max((to_us - from_us) // _SLICES, HOUR_US)
-        it.has_blank = max(first_us - from_us, to_us - last_us) > step_us
-        if len(subjects) <= _SLICED_MAX and not it.has_blank:
-            series = [each for each in it.inputs.sources if is_series(each.key)]
+        subject.has_blank = max(first_us - from_us, to_us - last_us) > step_us
+        if len(subjects) <= _SLICED_MAX and not subject.has_blank:
+            series = [source for source in subject.inputs.sources if is_series(source.key)]
             wanted += [
-                (it, [Lookup(each, start_us, start_us + step_us + 1, False) for each in series])
+                (
+                    subject,
+                    [Lookup(source, start_us, start_us + step_us + 1, False) for source in series],
+                )
                 for start_us in range(first_us, last_us - step_us, step_us)
             ]
-    readings = iter(nearest(view, [each for _, own in wanted for each in own], 1))
-    for it, own in wanted:
-        it.has_blank |= not any([*islice(readings, len(own))])
+    readings = iter(nearest(view, [lookup for _, own in wanted for lookup in own], 1))
+    for subject, own in wanted:
+        subject.has_blank |= not any([*islice(readings, len(own))])
 
 
 def _exposure(view: View, it: _Subject) -> TwinExposure:
@@ -312,7 +326,8 @@ def _exposure(view: View, it: _Subject) -> TwinExposure:
         reasons.add(ERASED)
     for reason in sorted(reasons - {_ENDED}):
         _refuse_partial(view, it, reason)
-    has_samples, sums = bool(it.inputs and it.inputs.condition.has_samples), []
+    has_samples = bool(it.inputs and it.inputs.condition.has_samples)
+    sums = []
     if has_samples and not it.times_us and not reasons:
         reasons.add("the period has no readings")
     elif has_samples and it.has_blank and not reasons:
@@ -334,7 +349,8 @@ def _exposure(view: View, it: _Subject) -> TwinExposure:
                     reasons.update([] if as_recorded else [reason])
                     continue
                 outside_us = max(part.from_us - first_us, 0) + max(last_us - part.to_us, 0)
-                count, held_us = count + number, held_us + max(int(sum_us) - outside_us, 0)
+                count = count + number
+                held_us = held_us + max(int(sum_us) - outside_us, 0)
                 gap_us += int(gaps_us)
                 until_us = min(part.to_us, view.visibility.time_us, it.cut_us)
                 open_us += max(until_us - max(last_us, part.from_us), 0) * (ended < number)
@@ -368,7 +384,8 @@ def _refuse_partial(view: View, subject: _Subject, reason: str) -> None:
 
 
 def _spell(subject: _Subject, it: Episode, clear: Period) -> Spell:
-    start_us, end_us = max(it.start_us, clear.from_us), min(it.to_us, clear.to_us)
+    start_us = max(it.start_us, clear.from_us)
+    end_us = min(it.to_us, clear.to_us)
     if it.state != State.HELD:
         return Spell(start_us, _end(end_us), not_checked=it.reason)
     if it.end_us == subject.cut_us:

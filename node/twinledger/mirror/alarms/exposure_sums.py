@@ -104,7 +104,8 @@ class Exposure:
     @property
     def summary(self) -> str:
         """The answer in words."""
-        subject, twins = f"condition of {self.rule}", plural(self.twins, "twin")
+        subject = f"condition of {self.rule}"
+        twins = plural(self.twins, "twin")
         during = f" {self.holding}" * bool(self.holding)
         if self.affected:
             length = "at least " * (not (self.complete or self.gap_us)) + sentences.length(
@@ -123,17 +124,24 @@ class Exposure:
 def by_twin_and_member(parts: Iterable[TwinExposure]) -> list[TwinExposure]:
     """Adds up the times in which one member had one twin."""
     groups = defaultdict[tuple[str, str], list[TwinExposure]](list)
-    for it in parts:
-        groups[it.twin_id, it.member].append(it)
+    for exposure in parts:
+        groups[exposure.twin_id, exposure.member].append(exposure)
     return [_joined(own) if own[1:] else own[0] for own in groups.values()]
 
 
 def _joined(parts: Sequence[TwinExposure]) -> TwinExposure:
     first = parts[0]
-    times = [us for it in parts for us in (it.first_us, it.last_us) if us is not None]
-    reasons = sorted({reason for it in parts for reason in it.not_checked})
+    times = [
+        us for exposure in parts for us in (exposure.first_us, exposure.last_us) if us is not None
+    ]
+    reasons = sorted({reason for exposure in parts for reason in exposure.not_checked})
     return TwinExposure(
-        *(first.twin_id, first.rule_version, sum(it.episodes for it in parts), *_sums(parts)),
+        *(
+            first.twin_id,
+            first.rule_version,
+            sum(exposure.episodes for exposure in parts),
+            *_sums(parts),
+        ),
         *(min(times, default=None), max(times, default=None), tuple(reasons), first.member),
     )
 
@@ -141,22 +149,35 @@ def _joined(parts: Sequence[TwinExposure]) -> TwinExposure:
 def by_member(parts: Iterable[TwinExposure]) -> tuple[MemberExposure, ...]:
     """Adds up the twins of each member, and returns the longest time first."""
     groups = defaultdict[str, list[TwinExposure]](list)
-    for it in parts:
-        groups[it.member].append(it)
+    for exposure in parts:
+        groups[exposure.member].append(exposure)
     members = (
         MemberExposure(
-            *(member, len(own), sum(bool(it.episodes) for it in own), *_sums(own)),
-            complete=not any(it.not_checked for it in own),
+            *(
+                member,
+                len(own),
+                sum(bool(twin_exposure.episodes) for twin_exposure in own),
+                *_sums(own),
+            ),
+            complete=not any(twin_exposure.not_checked for twin_exposure in own),
         )
         for member, own in groups.items()
     )
-    return tuple(sorted(members, key=lambda it: (-it.held_us, it.member)))
+    return tuple(
+        sorted(
+            members, key=lambda member_exposure: (-member_exposure.held_us, member_exposure.member)
+        )
+    )
 
 
 def _sums(parts: Sequence[TwinExposure]) -> tuple[int, int, int, int | None]:
-    held_us = sum(it.held_us for it in parts)
+    held_us = sum(exposure.held_us for exposure in parts)
     recorded_us = sum(
-        it.held_us if it.recorded_held_us is None else it.recorded_held_us for it in parts
+        exposure.held_us if exposure.recorded_held_us is None else exposure.recorded_held_us
+        for exposure in parts
     )
-    others = sum(it.unconfirmed_us for it in parts), sum(it.gap_us for it in parts)
+    others = (
+        sum(exposure.unconfirmed_us for exposure in parts),
+        sum(exposure.gap_us for exposure in parts),
+    )
     return held_us, *others, None if recorded_us == held_us else recorded_us

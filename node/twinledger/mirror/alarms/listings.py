@@ -88,8 +88,8 @@ class Listing(Protocol):
 
 def listings_of(view: View, stores: list[Store]) -> list[Listing]:
     """Returns the tables of a view."""
-    rows = [PrivateRows(view, it) if it.is_private else PublicRows(view) for it in stores]
-    return [Events(view, any(not it.is_private for it in stores)), *rows]
+    rows = [PrivateRows(view, store) if store.is_private else PublicRows(view) for store in stores]
+    return [Events(view, any(not store.is_private for store in stores)), *rows]
 
 
 def merged(streams: Iterable[Iterator[Entry]]) -> Iterator[Entry]:
@@ -121,12 +121,12 @@ class Events:
             begun = query.subquery()
             ordered = select(begun).order_by(*(begun.c[it].desc() for it in _ORDER))
             heads += self.view.rows(ordered.where(begun.c.height.is_not(None)).limit(count))
-        return merged(self._from(where, it, count) for it in heads)
+        return merged(self._from(where, head, count) for head in heads)
 
     def heads(self, where: AlarmFilter, position: Key | None) -> Iterator[Entry]:
         """Yields the newest event of each twin, name and rule."""
-        for it in _fetched(self.view.connection, self._groups(where), position):
-            yield Entry(Key(it.height, it.twin_id, it.version), it.name)
+        for row in _fetched(self.view.connection, self._groups(where), position):
+            yield Entry(Key(row.height, row.twin_id, row.version), row.name)
 
     def total(self, where: AlarmFilter, most: int) -> tuple[int, bool]:
         """Counts events one by one only where a part of a group has been compared."""
@@ -149,7 +149,8 @@ class Events:
         return func.coalesce(query.scalar_subquery(), 0)
 
     def _groups(self, where: AlarmFilter) -> Select[Any]:
-        judged, columns = self._judged(), (_COUNTS[it] for it in (*_ORDER, "name", "rule"))
+        judged = self._judged()
+        columns = (_COUNTS[it] for it in (*_ORDER, "name", "rule"))
         query = select(*columns, judged.label("judged")).where(
             false() if where.dismissed else _COUNTS.closed == where.closed, _COUNTS.version > judged
         )
@@ -201,10 +202,11 @@ class PublicRows:
         return not self.view.visibility.whole and bool(self.view.once(PublicRows, look))
 
     def _visible(self, where: AlarmFilter, position: Key | None, *more: Sql) -> Iterator[Entry]:
-        view, may_hide = self.view, self._may_hide()
-        for it in _rows(view.connection, where, position, [*more, *_allowed(view, _ROWS, where)]):
-            if not may_hide or (it.row and access.sees_public(view, it.row)):
-                yield it
+        view = self.view
+        may_hide = self._may_hide()
+        for row in _rows(view.connection, where, position, [*more, *_allowed(view, _ROWS, where)]):
+            if not may_hide or (row.row and access.sees_public(view, row.row)):
+                yield row
 
 
 @dataclass(frozen=True, slots=True)
@@ -222,14 +224,14 @@ class PrivateRows:
     def heads(self, where: AlarmFilter, position: Key | None) -> Iterator[Entry]:
         """Yields all, since the newest of a group may be hidden."""
         connection, head, _ = self.store
-        for it in _rows(connection, where, position, []):
+        for row in _rows(connection, where, position, []):
             refuse_when_late(self.view.connection)
             if (
-                it.row
-                and self._fits(where, it.row)
-                and access.sees_private(self.view, it.row, head)
+                row.row
+                and self._fits(where, row.row)
+                and access.sees_private(self.view, row.row, head)
             ):
-                yield it._replace(is_private=True)
+                yield row._replace(is_private=True)
 
     def total(self, where: AlarmFilter, most: int) -> tuple[int, bool]:
         """Counts fewer rows than the other tables, because each costs a look at its rights."""

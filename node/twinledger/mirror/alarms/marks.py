@@ -37,7 +37,9 @@ class Mark(NamedTuple):
 def keys_of(rule: Definition) -> set[str]:
     """Returns the reported keys that a rule sets to a constant while it raises an alarm."""
     actions = rule.actions if rule.protectable(ALARMS) else ()
-    constants = (key for it in actions for key, node in it.assignments if node.name == "literal")
+    constants = (
+        key for action in actions for key, node in action.assignments if node.name == "literal"
+    )
     return {key for key in constants if key.startswith(_REPORTED)}
 
 
@@ -65,14 +67,14 @@ def possible_keys(view: View, twin_id: str) -> set[str]:
     raisers = select(schema.alarm_counts.c.rule).filter_by(twin_id=twin_id)
     query = select(version.rule, version.version).where(version.rule.in_(raisers))
     rows = view.rows(query.order_by(version.height.desc()).limit(_VERSIONS_MAX))
-    return {key for it in rows for key in _keys_of_version(view, version_name(*it))}
+    return {key for row in rows for key in _keys_of_version(view, version_name(*row))}
 
 
 def of_twins(view: View, twin_ids: Sequence[str]) -> dict[str, list[Mark]]:
     """Returns the marks of some twins. It ignores rights."""
     others = (it for it in _PROPERTY if it.name not in ("twin_id", "authors"))
     query = candidates().add_columns(*others).order_by(_PROPERTY.path)
-    marks: dict[str, list[Mark]] = {each: [] for each in twin_ids}
+    marks: dict[str, list[Mark]] = {twin_id: [] for twin_id in twin_ids}
     for row in view.rows(query.where(_PROPERTY.twin_id.in_(listed_ids(view, twin_ids)))):
         if is_mark(view, row.authors, row.key):
             value = large_values.decode(view, row.json, row.number)

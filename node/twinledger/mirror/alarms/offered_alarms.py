@@ -47,7 +47,11 @@ class Offered(NamedTuple):
 
 def keys_of(offered: Iterable[Offered]) -> list[tuple[str, str, int, int]]:
     """Returns the twin, name, number and block of each alarm. Any further one changes these."""
-    return [(it.twin_id, it.name, n, it.origin.height) for x in offered for it, n in x.alarms]
+    return [
+        (alarm.twin_id, alarm.name, n, alarm.origin.height)
+        for x in offered
+        for alarm, n in x.alarms
+    ]
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,10 +75,12 @@ def moves_of(view: View, number: int) -> list[Move] | None:
 
 def of_approval(view: View, number: int) -> tuple[list[Offered], list[str]]:
     """Returns the twins whose condition the reader may see, and whether their alarms may lag."""
-    moves, record = moves_of(view, number), find_approval(view.state, number)
+    moves = moves_of(view, number)
+    record = find_approval(view.state, number)
     if not (moves and record):
         return [], []
-    own, offered = view.visibility, []
+    own = view.visibility
+    offered = []
     # SQL decides by the custody of today, so rows are fetched without rights and checked here.
     auditor = Visibility(view.state, replace(view.reader, role=Role.AUDITOR), own.time_us)
     whole = replace(view, visibility=auditor, _results={})
@@ -91,14 +97,17 @@ def of_approval(view: View, number: int) -> tuple[list[Offered], list[str]]:
 def _alarms(
     whole: View, view: View, stores: list[Store], twin: TwinRecord
 ) -> Iterator[tuple[RaisedAlarm, int]]:
-    where, by_name = AlarmFilter(twin_id=twin.twin_id), defaultdict[str, list[Entry]](list)
-    tables = listings_of(whole, [each for each in stores if not each.is_private])
-    tables += [PrivateRows(view, each) for each in stores if each.is_private]
-    for it in merged(islice(x.entries(where, None, _EXAMINED_MAX), _EXAMINED_MAX) for x in tables):
-        if view.visibility.reads(twin.twin_id, f"{EVENTS}/{it.name}") and (
-            it.row is None or it.is_private or access.sees_public(view, it.row)
+    where = AlarmFilter(twin_id=twin.twin_id)
+    by_name = defaultdict[str, list[Entry]](list)
+    tables = listings_of(whole, [store for store in stores if not store.is_private])
+    tables += [PrivateRows(view, store) for store in stores if store.is_private]
+    for entry in merged(
+        islice(x.entries(where, None, _EXAMINED_MAX), _EXAMINED_MAX) for x in tables
+    ):
+        if view.visibility.reads(twin.twin_id, f"{EVENTS}/{entry.name}") and (
+            entry.row is None or entry.is_private or access.sees_public(view, entry.row)
         ):
-            by_name[it.name].append(it)
+            by_name[entry.name].append(entry)
     for entries in islice(by_name.values(), _NAMES_MAX):
         newest = entries[0]
         if newest.row:

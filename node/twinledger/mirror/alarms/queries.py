@@ -82,7 +82,8 @@ def _group(
 ) -> AlarmGroup:
     """Returns a group's size, its newest alarm, and the alarm whose episode reaches furthest."""
     count = sum(listing.total(own, _IN_GROUP_COUNTED)[0] for listing in listings)
-    newest, latest = described(view, head, _closing_time_us(view, stores, head)), None
+    newest = described(view, head, _closing_time_us(view, stores, head))
+    latest = None
     if count > 1:
         rows = (islice(listing.entries(own, None, PAGE_MAX), PAGE_MAX) for listing in listings[1:])
 
@@ -242,7 +243,8 @@ def _closing_time_us(view: View, stores: list[Store], entry: Entry) -> int | Non
     heights = row.height, row.peak_height, row.last_height
     listed_us = max(row.known_us, *(block_time_us(view, known_height) for known_height in heights))
     (own,) = (store for store in stores if store.is_private == entry.is_private)
-    time_us, height = own.head.time_us, min(own.head.height, view.height)
+    time_us = own.head.time_us
+    height = min(own.head.height, view.height)
     if own.is_private:
         time_us = max(time_us - time_us % MINUTE_US, block_time_us(view, own.head.height))
     limits_us = [time_us if own.is_private else max(time_us, listed_us)]

@@ -52,7 +52,8 @@ def status(alarm: RaisedAlarm) -> str:
         return "finished"
     if alarm.kind in (Kind.RECALL, Kind.UNSENT) or not alarm.rule:
         return ""
-    spell, is_unchecked = alarm.episode, alarm.verdict is Verdict.NOT_CHECKED
+    spell = alarm.episode
+    is_unchecked = alarm.verdict is Verdict.NOT_CHECKED
     is_split = spell and spell.is_sum and alarm.kind is Kind.EPISODE
     remarks = {
         "returned": alarm.returned,
@@ -73,14 +74,15 @@ def correction(alarm: RaisedAlarm) -> str:
     if (it := alarm.correction) is None:
         return ""
     before, after = (
-        (_extent(each) or "one moment") if each else "no episode"
-        for each in (it.before, alarm.episode)
+        (_extent(spell) or "one moment") if spell else "no episode"
+        for spell in (it.before, alarm.episode)
     )
     if it.before and it.before.end_us is None and not alarm.holds:
         before += ", without an end"
     if it.rest_us:
         after += f", and {length(it.rest_us)} more in other alarms"
-    authors, reason = phrases.names(it.origin.authors), phrases.for_reason(it.reason)
+    authors = phrases.names(it.origin.authors)
+    reason = phrases.for_reason(it.reason)
     text = f"Corrected by {authors}, {reason}. Before: {before}. After: {after}."
     others = phrases.names(it.other_authors)
     return f"{text} Other corrections of that period: {others}." if others else text
@@ -107,7 +109,7 @@ def summary(alarm: RaisedAlarm) -> str:
 def custody(alarm: RaisedAlarm) -> str:
     """Returns a sentence with who had its twin, and for how long; or nothing."""
     if not alarm.custodians[1:]:
-        return "".join(f"{it.member} had it then." for it in alarm.custodians)
+        return "".join(f"{custodian.member} had it then." for custodian in alarm.custodians)
     first, *later = (
         it.member if it.held_us is None else f"{it.member} ({length(it.held_us)})"
         for it in alarm.custodians

@@ -63,9 +63,9 @@ def watching(view: View, twin: TwinRecord) -> dict[str, Condition]:
     """Returns the versions that bind a twin and raise alarms, with their conditions."""
     rules = view.once((watching, twin.twin_id), lambda: binding_rules(view.state, twin))
     conditions = {
-        it: condition_of(view, *split_version_name(it)) for it in rules if not twin.retired
+        rule: condition_of(view, *split_version_name(rule)) for rule in rules if not twin.retired
     }
-    return {version: it for version, it in conditions.items() if it.names}
+    return {version: condition for version, condition in conditions.items() if condition.names}
 
 
 def of_twin(view: View, twin: TwinRecord) -> Silence | None:
@@ -74,18 +74,22 @@ def of_twin(view: View, twin: TwinRecord) -> Silence | None:
         return None
     rules = watching(view, twin).values()
     needed = {
-        it for rule in rules for it in _inputs(view, twin, {*rule.paths} - optional_paths(rule))
+        source
+        for rule in rules
+        for source in _inputs(view, twin, {*rule.paths} - optional_paths(rule))
     }
-    inputs = sorted({it for rule in rules for it in _inputs(view, twin, rule.paths)})[:_INPUTS_MAX]
-    series = [it for it in inputs if is_series(it[1])]
-    silent = {it: silence for it in inputs if (silence := _silence(view, *it))}
+    inputs = sorted({source for rule in rules for source in _inputs(view, twin, rule.paths)})[
+        :_INPUTS_MAX
+    ]
+    series = [source for source in inputs if is_series(source[1])]
+    silent = {source: silence for source in inputs if (silence := _silence(view, *source))}
     is_blind = all(it in silent for it in series)
     for it, silence in silent.items():  # an optional value may be missing, but not stale
         if it in needed or silence.since_us is not None or (is_blind and it in series):
             return silence
     if series:
         return None
-    last = max(_spans(view, twin.twin_id, []), key=lambda it: it.stale_us, default=None)
+    last = max(_spans(view, twin.twin_id, []), key=lambda span: span.stale_us, default=None)
     return Silence(*last[:2], last.latest_us) if last and _is_stale(view, last) else None
 
 
@@ -100,11 +104,13 @@ def _inputs(view: View, twin: TwinRecord, paths: Iterable[str]) -> Iterator[tupl
                 it for (it,) in view.rows(links.filter_by(source_id=twin.twin_id, name=name))
             ]
             pairs = [
-                (it, rest) for it in targets if view.visibility.follows(twin.twin_id, name, it)
+                (target, rest)
+                for target in targets
+                if view.visibility.follows(twin.twin_id, name, target)
             ]
             if not targets:
                 pairs = [(twin.twin_id, RELATIONSHIP_PREFIX + name)]
-        yield from (it for it in pairs if view.visibility.reads(TwinId(it[0]), it[1]))
+        yield from (pair for pair in pairs if view.visibility.reads(TwinId(pair[0]), pair[1]))
 
 
 def optional_paths(rule: Condition) -> set[str]:
@@ -115,7 +121,7 @@ def optional_paths(rule: Condition) -> set[str]:
 def _tested(node: Node) -> Iterator[str]:
     """Yields the paths in `has(...)`, and the properties in tests such as `fault == true`."""
     if node.name in ("has", "=="):
-        yield from (it for it in node.paths if node.name == "has" or not is_series(it))
+        yield from (path for path in node.paths if node.name == "has" or not is_series(path))
     for argument in node.arguments:
         yield from _tested(argument)
 
@@ -144,7 +150,8 @@ def _has_value(view: View, twin_id: str, path: str) -> bool:
 
 def _is_stale(view: View, span: _Span) -> bool:
     """Looks at the last day too, since one old sample can make the mean interval long."""
-    age_us, day_us = view.visibility.time_us - span.latest_us, span.latest_us // DAY_US * DAY_US
+    age_us = view.visibility.time_us - span.latest_us
+    day_us = span.latest_us // DAY_US * DAY_US
     if age_us <= HOUR_US or span.stale_us < view.visibility.time_us:
         return age_us > HOUR_US
     if bound := bindings.find(view, span.twin_id, span.key):
@@ -176,28 +183,33 @@ def _spans(view: View, twin_id: str, keys: Sequence[str]) -> Iterator[_Span]:
     query = select(series.twin_id, key, series["count"], series.earliest_us, series.latest_us)
     query = query.where(series.twin_id == twin_id, *[key.in_(sorted(keys))] * bool(keys))
     rows = view.rows(query.order_by(series.latest_us.desc()).limit(_SERIES_MAX))
-    yield from (_Span(*it) for it in rows if view.visibility.reads(TwinId(twin_id), it[1]))
+    yield from (_Span(*row) for row in rows if view.visibility.reads(TwinId(twin_id), row[1]))
     names = [it for it in bindings.keys_of_twin(view, twin_id) if it in keys or not keys]
-    private = filter(None, (bindings.find(view, twin_id, it) for it in names[:_SERIES_MAX]))
+    private = filter(None, (bindings.find(view, twin_id, name) for name in names[:_SERIES_MAX]))
     yield from _private_spans(view, [*private])
 
 
 def _private_spans(view: View, private: Sequence[Bound]) -> Iterator[_Span]:
     known = [it for it in private if len(it.bindings) - 1 in it.readable]
-    sums, now_us = fleet.sums(view, known, ALWAYS) if known else {}, view.visibility.time_us
-    for it in private:
-        if own := sums.get(it.number):
-            yield _Span(it.twin_id, it.key, own.samples, own.earliest_us, own.latest_us)
-        elif len(it.bindings) - 1 not in it.readable:
-            yield _Span(it.twin_id, it.key, 1, now_us, now_us)
-        elif any(not each.erased for each in it.hidden):  # readings may precede the own period
-            yield _Span(it.twin_id, it.key, 1, it.bindings[-1].from_us, it.bindings[-1].from_us)
+    sums = fleet.sums(view, known, ALWAYS) if known else {}
+    now_us = view.visibility.time_us
+    for bound in private:
+        if own := sums.get(bound.number):
+            yield _Span(bound.twin_id, bound.key, own.samples, own.earliest_us, own.latest_us)
+        elif len(bound.bindings) - 1 not in bound.readable:
+            yield _Span(bound.twin_id, bound.key, 1, now_us, now_us)
+        elif any(not each.erased for each in bound.hidden):  # readings may precede the own period
+            yield _Span(
+                bound.twin_id, bound.key, 1, bound.bindings[-1].from_us, bound.bindings[-1].from_us
+            )
 
 
 def recent_among(view: View, private: Sequence[Bound]) -> list[Bound]:
     """Returns those of many private series that have readings, and are not stale."""
-    now_us, by_name = view.visibility.time_us, {(it.twin_id, it.key): it for it in private}
-    recent, by_day = list[Bound](), defaultdict[int, list[_Span]](list)
+    now_us = view.visibility.time_us
+    by_name = {(it.twin_id, it.key): it for it in private}
+    recent = list[Bound]()
+    by_day = defaultdict[int, list[_Span]](list)
     for span in _private_spans(view, private):
         if now_us - span.latest_us <= HOUR_US:
             recent.append(by_name[span.twin_id, span.key])
@@ -215,7 +227,8 @@ def recent_among(view: View, private: Sequence[Bound]) -> list[Bound]:
 
 def is_stale_row(view: View, series: FromClause) -> Sql:
     """Returns a condition on a row of the table `series` that holds whenever it is stale."""
-    row, totals = series.c, alias(schema.totals, "stale")
+    row = series.c
+    totals = alias(schema.totals, "stale")
     # As doubles, since the difference of two stated times may not fit in 64 bits.
     age_us = view.visibility.time_us - cast(row.latest_us, Double)
     length_us = cast(row.latest_us, Double) - row.earliest_us

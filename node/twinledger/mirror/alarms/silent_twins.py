@@ -79,14 +79,16 @@ class _Bound:
 def outlook(view: View, where: Filter = EVERY_TWIN, limit: int = TROUBLED_MAX) -> Outlook:
     """Looks for the first `limit` silent twins that meet a filter."""
     is_selected = Selection.of(view, where).includes(_TWIN.twin_id)
-    suspects, has_rules = set[str](), False
+    suspects = set[str]()
+    has_rules = False
     for inputs, bound in _watched(view).items():
         watched = bound.query(view)
         has_rules = has_rules or view.row(watched.limit(1)) is not None
         for query in _suspect_queries(view, watched.where(is_selected), inputs):
             first = query.order_by(_TWIN.twin_id).limit(limit + _IN_VAIN_MAX + 1)
             suspects.update(twin_id for (twin_id,) in view.rows(first))
-    silent, examined = list[str](), 0
+    silent = list[str]()
+    examined = 0
     for twin_id in islice(sorted(suspects), limit + _IN_VAIN_MAX):
         if len(silent) == limit or examined - len(silent) == _IN_VAIN_MAX:
             break
@@ -158,27 +160,28 @@ def _lacks(view: View, path: str, *, may_be_missing: bool) -> Sql:
 def _lacks_own(view: View, twin_id: Sql, path: str, *, may_be_missing: bool) -> Sql:
     readable = rights.reads(view, twin_id, path)
     sources = typed_lookups.sources_of(path)
-    has_value = or_(*(typed_lookups.has_row(view, twin_id, each.rows) for each in sources))
+    has_value = or_(*(typed_lookups.has_row(view, twin_id, source.rows) for source in sources))
     if not is_series(path):
         return and_(readable, ~has_value, ~_has_property(twin_id, path))
-    series, keys = alias(schema.series, "watched"), silences.with_parents(path)
+    series = alias(schema.series, "watched")
+    keys = silences.with_parents(path)
     names = [key.removeprefix(SERIES_PREFIX) for key in keys]
     public = select(series.c.name).where(series.c.twin_id == twin_id, series.c.name.in_(names))
     public = public.correlate_except(series)
     is_whole_value = series.c.name == path.removeprefix(SERIES_PREFIX)
     recent = public.where(~silences.is_stale_row(view, series), or_(is_whole_value, has_value))
-    private = [each for key in keys for each in bindings.of_key(view, key)]
-    fields = (each for each in sources if each.field) if private else ()
-    with_field = {it for each in fields for it in typed_lookups.private_items(view, each)}
+    private = [bound for key in keys for bound in bindings.of_key(view, key)]
+    fields = (source for source in sources if source.field) if private else ()
+    with_field = {item for source in fields for item in typed_lookups.private_items(view, source)}
     recent_ids = [
-        each.twin_id
-        for each in silences.recent_among(view, private)
-        if each.key == path or each.twin_id in with_field
+        bound.twin_id
+        for bound in silences.recent_among(view, private)
+        if bound.key == path or bound.twin_id in with_field
     ]
     lacks = and_(readable, ~recent.exists(), twin_id.not_in(listed_ids(view, recent_ids)))
     if not may_be_missing:
         return lacks
-    is_private = twin_id.in_(listed_ids(view, [each.twin_id for each in private]))
+    is_private = twin_id.in_(listed_ids(view, [bound.twin_id for bound in private]))
     return and_(lacks, or_(public.exists(), is_private))
 
 
@@ -197,9 +200,9 @@ def _has_only_stale_series(view: View, watched: Select[Any]) -> Sql:
     owners = defaultdict[str, list[str]](list)
     for twin_id, key in bindings.keys_by_twin(view, watched):
         owners[key].append(twin_id)
-    private = [each for key, ids in owners.items() for each in bindings.among(view, key, ids)]
-    private_ids = [each.twin_id for each in private]
-    recent_ids = [each.twin_id for each in silences.recent_among(view, private)]
+    private = [bound for key, ids in owners.items() for bound in bindings.among(view, key, ids)]
+    private_ids = [bound.twin_id for bound in private]
+    recent_ids = [bound.twin_id for bound in silences.recent_among(view, private)]
     return and_(
         or_(public.exists(), _TWIN.twin_id.in_(listed_ids(view, private_ids))),
         ~public.where(~silences.is_stale_row(view, series)).exists(),

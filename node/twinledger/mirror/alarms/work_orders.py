@@ -29,7 +29,7 @@ _EXAMINED_MAX: Final = 200
 def closable(view: View, limit: int) -> tuple[list[str], bool]:
     """Returns the newest open ones that the reader may close, and whether there may be more."""
     ids, is_cut = _newest(view, None)
-    result = [*islice((each for each in ids if may_close(view, each)), limit + 1)]
+    result = [*islice((identifier for identifier in ids if may_close(view, identifier)), limit + 1)]
     return result[:limit], is_cut or len(result) > limit
 
 
@@ -50,7 +50,8 @@ def _newest(view: View, about: str | None) -> tuple[list[str], bool]:
     if models is not None and not models:
         return [], False
     selection = replace(Selection.of(view, _FILTER), models=models)
-    twin, first = alias(schema.twins, "order"), alias(schema.updates, "order").c
+    twin = alias(schema.twins, "order")
+    first = alias(schema.updates, "order").c
     chosen: Sql
     if about is None:
         chosen = selection.of_twins(twin, selection.narrowest(_SORTED_MAX))
@@ -64,7 +65,7 @@ def _newest(view: View, about: str | None) -> tuple[list[str], bool]:
     height = select(first.height).where(first.twin_id == twin.c.twin_id, first.version == 1)
     by_rule = height.where(first.authors.contains("@")).scalar_subquery()
     rows = view.rows(select(by_rule, twin.c.twin_id).where(chosen).limit(_SORTED_MAX))
-    orders = sorted((tuple(each) for each in rows if each[0] is not None), reverse=True)
+    orders = sorted((tuple(row) for row in rows if row[0] is not None), reverse=True)
     is_cut = len(rows) == _SORTED_MAX or len(orders) > _EXAMINED_MAX
     return [twin_id for _, twin_id in orders[:_EXAMINED_MAX]], is_cut
 
@@ -82,5 +83,5 @@ def created_models(view: View) -> frozenset[str] | None:
 def _models_in(rule_text: str) -> tuple[str, ...]:
     with suppress(LedgerError):
         actions = parse_rule(rule_text).when.actions
-        return tuple(each.create.model for each in actions if each.HasField("create"))
+        return tuple(action.create.model for action in actions if action.HasField("create"))
     return ()

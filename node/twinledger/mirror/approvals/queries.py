@@ -79,7 +79,8 @@ def page(
     check_limit(limit)
     paging = Paging.resume(view, after, ("approvals", only_open, waiting, twin_id), int)
     query = _candidates(view, only_open=only_open or waiting, waiting=waiting, twin_id=twin_id)
-    items, page_work = list[ApprovalSummary](), 0
+    items = list[ApprovalSummary]()
+    page_work = 0
     (below,) = paging.position or (INT_MAX,)
     for record in _readable(view, query, below, work_max):
         summary = _summary(view, record)
@@ -96,7 +97,8 @@ def page(
 
 def failed_requests(view: View, within_us: int, limit: int) -> list[ApprovalDetail]:
     """Returns the reader's newest requests that are outdated, or lately declined or expired."""
-    since_us, blocks = view.visibility.time_us - within_us, schema.blocks.c
+    since_us = view.visibility.time_us - within_us
+    blocks = schema.blocks.c
     closed_us = select(blocks.time_us).where(blocks.height == _APPROVALS.closed_height)
     query = select(_APPROVALS.number).where(
         _APPROVALS.asker == view.reader.identity,
@@ -155,7 +157,8 @@ def _may_be_readable(view: View) -> Sql:
 def _readable(
     view: View, query: Select[Any], below: int, work_max: int
 ) -> Iterator[ApprovalRecord]:
-    work, query = 0, query.order_by(_APPROVALS.number.desc()).limit(_NUMBERS_AT_ONCE)
+    work = 0
+    query = query.order_by(_APPROVALS.number.desc()).limit(_NUMBERS_AT_ONCE)
     while rows := view.rows(query.where(_APPROVALS.number < below)):
         for (number,) in rows:
             if work > work_max:
@@ -177,7 +180,8 @@ def get(view: View, number: int) -> ApprovalDetail:
     record = find_approval(view.state, number) if number > 0 else None
     if record is None or not view.visibility.reads_approval(record):
         raise LedgerError(Code.APPROVAL_NOT_FOUND, f"approval {number}")
-    summary, operations = _summary(view, record), tuple(record.messages())
+    summary = _summary(view, record)
+    operations = tuple(record.messages())
     is_open = summary.status is Standing.OPEN
     return ApprovalDetail(
         **{field.name: getattr(summary, field.name) for field in fields(summary)},
@@ -193,7 +197,8 @@ def get(view: View, number: int) -> ApprovalDetail:
 
 def _summary(view: View, record: ApprovalRecord) -> ApprovalSummary:
     time_us = view.visibility.time_us
-    status, obstacle = Standing(record.status_at(time_us)), None
+    status = Standing(record.status_at(time_us))
+    obstacle = None
     # Anybody can ask about any twin, and must not learn by that when a hidden one changes.
     if status is Standing.OPEN and _may_learn_of_changes(view, record):
         obstacle = approval_ground.outdated(view.state, record, time_us) or None

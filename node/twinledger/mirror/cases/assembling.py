@@ -86,7 +86,8 @@ def assemble(
     assembly.fill(progress, ask)
     progress("Verifying the file", 0, 0)
     proof = prover.bundle(draft.claim(request.twin_id))
-    choices, left_out = dict.fromkeys(assembly.choices()), dict.fromkeys(assembly.omissions())
+    choices = dict.fromkeys(assembly.choices())
+    left_out = dict.fromkeys(assembly.omissions())
     discloses = tuple(proof.proven.claim.facts["discloses"])
     return Case(request.twin_id, proof, CaseNotes(discloses, tuple(choices), tuple(left_out)))
 
@@ -104,10 +105,12 @@ class _Assembly:
             for key in scope.own_keys
             if is_series(key)
         ]
-        self._alarms, self._closings = events.alarms(scope, draft), events.closings(scope, draft)
+        self._alarms = events.alarms(scope, draft)
+        self._closings = events.closings(scope, draft)
         self._open_alarms, self._older_alarms = events.open_alarms(scope, draft)
         self._ownership = events.ownership(scope, draft)
-        self._custody, self._clauses = events.custody(scope, draft), events.clauses(scope, draft)
+        self._custody = events.custody(scope, draft)
+        self._clauses = events.clauses(scope, draft)
         self._creation = events.creation(scope, draft)
         self._orders = related.order_queue(draft, self._states)
         self._parts = related.part_queue(draft, self._states)
@@ -158,7 +161,8 @@ class _Assembly:
 
     def _add_models(self, bytes_max: int, twin_ids: list[str]) -> None:
         """Adds the models of some twins in the draft, each with all that it builds on."""
-        draft, floor = self._draft, self._draft.room - bytes_max
+        draft = self._draft
+        floor = self._draft.room - bytes_max
         height = self._scope.newest if self._series or self._custody.total else self._states.end
         records = [record for slot, record in draft.records("twin") if slot.holder in twin_ids]
         for part in reversed(records):
@@ -174,7 +178,8 @@ class _Assembly:
 
     def _needed(self, model_id: str) -> list[str]:
         """Returns a model and all that it builds on, but not many more than `MODELS_MAX`."""
-        models, needed = models_of(self._scope.view), [model_id]
+        models = models_of(self._scope.view)
+        needed = [model_id]
         for needed_id in needed:
             if len(needed) <= MODELS_MAX:
                 needs = dict.fromkeys(read_model(models[needed_id]).needs)

@@ -61,8 +61,8 @@ class Scanned(NamedTuple):
         """Returns whether an episode has a period's first reading, and whether one outlasts it."""
         first_us = next((us for us in self.times_us if us >= from_us), to_us)
         return (
-            any(it.start_us <= first_us < it.to_us for it in self.episodes),
-            any(it.to_us >= to_us for it in self.episodes),
+            any(episode.start_us <= first_us < episode.to_us for episode in self.episodes),
+            any(episode.to_us >= to_us for episode in self.episodes),
         )
 
 
@@ -88,7 +88,9 @@ class Dispute:
 def alarm_names(view: View, twin_id: str) -> list[str]:
     """Returns the readable alarms that the rules of a twin raise or raised."""
     twin = view.twin(twin_id)
-    versions = ((rule, it.version) for rule, terms in terms_of(view, twin).items() for it in terms)
+    versions = (
+        (rule, term.version) for rule, terms in terms_of(view, twin).items() for term in terms
+    )
     names = {each for version in versions for each in condition_of(view, *version).names}
     return sorted(it for it in names if view.visibility.reads(twin.twin_id, f"{EVENTS}/{it}"))
 
@@ -108,9 +110,11 @@ def find(view: View, request: CaseRequest) -> Dispute:
             Code.BAD_REQUEST, detail + suggestion(request.alarm, known), next_step=advice
         )
     alarms = [
-        it for it in _alarms(scope) if it.span[0] < scope.to_us and it.span[1] >= scope.from_us
+        alarm
+        for alarm in _alarms(scope)
+        if alarm.span[0] < scope.to_us and alarm.span[1] >= scope.from_us
     ]
-    newest = max(alarms, key=lambda it: it.span[1], default=None)
+    newest = max(alarms, key=lambda alarm: alarm.span[1], default=None)
     rule = newest.rule if newest else _bound_version(scope)
     version = split_version_name(rule)
     inputs = inputs_of(
@@ -120,22 +124,23 @@ def find(view: View, request: CaseRequest) -> Dispute:
         raise LedgerError(Code.ACCESS_DENIED, f"you may not read all that {rule} reads")
     _require_samples(scope, inputs)
     since_us = newest.span[1] - _REACH_US if newest and request.from_us is None else scope.from_us
-    own = [it for it in alarms if it.rule == rule and it.span[1] >= since_us]
-    if others := [it for it in alarms if it not in own]:
-        whose = some(sorted({name(it.rule) for it in others}))
+    own = [alarm for alarm in alarms if alarm.rule == rule and alarm.span[1] >= since_us]
+    if others := [alarm for alarm in alarms if alarm not in own]:
+        whose = some(sorted({name(other.rule) for other in others}))
         scope.left_out.append(
             f"{plural(len(others), 'earlier alarm')} of that name, by {whose}; the last is of"
-            f" {moment(max(it.time_us for it in others))}. Name a period to get those."
+            f" {moment(max(other.time_us for other in others))}. Name a period to get those."
         )
     from_us, to_us = request.from_us, request.to_us
     if from_us is None or to_us is None:
         found = _around_excursions(scope, inputs, own, since_us)
-        from_us, to_us = (found[0] if from_us is None else from_us), (to_us or found[1])
+        from_us = found[0] if from_us is None else from_us
+        to_us = to_us or found[1]
     period = max(from_us - from_us % HOUR_US, 0), to_us + -to_us % HOUR_US
     check_range(*period)
     layers = _layers(view, inputs, period)
     for end, given_us in enumerate((request.from_us, request.to_us)):
-        if given_us is None and any(it.cuts(*period)[end] for it in layers):
+        if given_us is None and any(layer.cuts(*period)[end] for layer in layers):
             period, layers = _widened(view, inputs, period, end) or (period, layers)
     if period != (request.from_us, request.to_us):
         scope.choices.append(
@@ -147,11 +152,13 @@ def find(view: View, request: CaseRequest) -> Dispute:
 def _require_samples(scope: Scope, inputs: Inputs) -> None:
     """Raises if the lake still lacks samples from before the question. They may be the alarm's."""
     view = scope.view
-    bounds = (it.bound for it in inputs.sources if it.bound)
-    collections = {it.bindings[at].collection for it in bounds for at in it.readable}
+    bounds = (source.bound for source in inputs.sources if source.bound)
+    collections = {bound.bindings[at].collection for bound in bounds for at in bound.readable}
     if collections and view.lake.height < view.height:
         asked_us = view.visibility.time_us - coverage.WAIT_S * SECOND_US
-        pending = (view.lake.pending(it, scope.from_us, scope.to_us) for it in collections)
+        pending = (
+            view.lake.pending(collection, scope.from_us, scope.to_us) for collection in collections
+        )
         if block_time_us(view, view.lake.height + 1) <= asked_us and any(pending):
             detail = "the mirror is still fetching private samples of the period"
             raise LedgerError(Code.HEIGHT_NOT_REACHED, detail, next_step="Try again in a moment.")
@@ -163,7 +170,9 @@ def scan(view: View, inputs: Inputs, from_us: int, to_us: int, *, as_recorded: b
     loaded, end_us = _load(view, request)
     scanner = Scanner(inputs.condition)
     pieces, _ = scanner.scan(loaded, from_us, end_us, view.visibility.time_us, INT_MAX)
-    held = [it for it in episodes_of(inputs.condition, pieces) if it.state == State.HELD]
+    held = [
+        episode for episode in episodes_of(inputs.condition, pieces) if episode.state == State.HELD
+    ]
     sampled = (it for it in loaded if is_series(it[1]) and it[3] and it[2] is not None)
     return Scanned(held, [it[0] for it in sampled])
 
@@ -195,12 +204,12 @@ def _widened(
 ) -> tuple[tuple[int, int], list[Scanned]] | None:
     """Moves one end until it cuts no episode. A verifier counts a cut one, however short."""
     from_us, to_us = period
-    for by_us in (it * HOUR_US for it in _WIDER_HOURS):
+    for by_us in (hour * HOUR_US for hour in _WIDER_HOURS):
         wider = (from_us, to_us + by_us) if end else (max(from_us - by_us, 0), to_us)
         layers = _layers(view, inputs, wider)
-        if wider[1] >= END_US or any(len(it.times_us) >= READINGS_MAX for it in layers):
+        if wider[1] >= END_US or any(len(layer.times_us) >= READINGS_MAX for layer in layers):
             break
-        if not any(it.cuts(*wider)[end] for it in layers):
+        if not any(layer.cuts(*wider)[end] for layer in layers):
             return wider, layers
     return None
 
@@ -216,9 +225,9 @@ class _Alarm(NamedTuple):
 def _alarms(scope: Scope) -> Iterator[_Alarm]:
     for is_closed in (False, True):
         where = AlarmFilter(closed=is_closed, twin_id=scope.twin_id, name=scope.request.alarm)
-        for it in queries.page(scope.view, where, limit=_ALARMS_MAX).items:
-            if it.rule and "@" in it.rule:
-                yield _Alarm(it.rule, it.time_us, _span(scope.view, it, it.rule))
+        for alarm in queries.page(scope.view, where, limit=_ALARMS_MAX).items:
+            if alarm.rule and "@" in alarm.rule:
+                yield _Alarm(alarm.rule, alarm.time_us, _span(scope.view, alarm, alarm.rule))
 
 
 def _span(view: View, alarm: RaisedAlarm, rule: str) -> tuple[int, int]:
@@ -226,18 +235,20 @@ def _span(view: View, alarm: RaisedAlarm, rule: str) -> tuple[int, int]:
     if not spells:  # only the ledger's event is known yet
         duration_us = condition_of(view, *split_version_name(rule)).duration_us
         return alarm.time_us - duration_us - DAY_US, alarm.time_us + 7 * DAY_US
-    ends_us = [it.start_us + it.held_us if it.end_us is None else it.end_us for it in spells]
-    return min(it.start_us for it in spells), max(ends_us)
+    ends_us = [
+        spell.start_us + spell.held_us if spell.end_us is None else spell.end_us for spell in spells
+    ]
+    return min(spell.start_us for spell in spells), max(ends_us)
 
 
 def _bound_version(scope: Scope) -> str:
     """Returns the last version that raises the alarm and bound the twin by the period's end."""
     view = scope.view
     terms = sorted(
-        (it.since, rule, it.version)
+        (term.since, rule, term.version)
         for rule, own in terms_of(view, view.twin(scope.twin_id)).items()
-        for it in own
-        if scope.request.alarm in condition_of(view, rule, it.version).names
+        for term in own
+        if scope.request.alarm in condition_of(view, rule, term.version).names
     )
     height = height_at(view, scope.to_us)
     _, rule, version = ([it for it in terms if it[0] <= height] or terms)[-1]
@@ -248,16 +259,19 @@ def _around_excursions(
     scope: Scope, inputs: Inputs, alarms: list[_Alarm], since_us: int
 ) -> tuple[int, int]:
     """Returns a period with the excursions, and with the last good reading before them."""
-    from_us, to_us = max(scope.from_us, 0), min(scope.to_us, END_US)
+    from_us = max(scope.from_us, 0)
+    to_us = min(scope.to_us, END_US)
     periods = {(from_us, to_us)}
     if alarms:
-        first_us = max(from_us, since_us - _REACH_US, min(it.span[0] for it in alarms) - HOUR_US)
-        periods = {(first_us, min(to_us, max(it.span[1] for it in alarms) + HOUR_US))}
+        first_us = max(
+            from_us, since_us - _REACH_US, min(alarm.span[0] for alarm in alarms) - HOUR_US
+        )
+        periods = {(first_us, min(to_us, max(alarm.span[1] for alarm in alarms) + HOUR_US))}
     periods |= {*_own_legs(inputs, max(from_us, since_us), to_us)}
     ends_us = list[int]()
     for period, as_recorded in product(sorted(periods), (False, True)):
         episodes, times_us = scan(scope.view, inputs, *period, as_recorded=as_recorded)
-        if own := [it for it in episodes if _may_count(inputs, it, times_us)]:
+        if own := [episode for episode in episodes if _may_count(inputs, episode, times_us)]:
             start_us = own[0].start_us
             earlier = [us for us in times_us if start_us - _REACH_US < us < start_us][-1:]
             ends_us += [*earlier, start_us - _MARGIN_US, own[-1].counted_us + _MARGIN_US]
@@ -271,7 +285,9 @@ def _own_legs(inputs: Inputs, from_us: int, to_us: int) -> Iterator[tuple[int, i
 
     The last day of each that has ended comes again, since a scan ends after one file's readings.
     """
-    for bound in (it.bound for it in inputs.sources if it.bound and it.bound.hidden):
+    for bound in (
+        source.bound for source in inputs.sources if source.bound and source.bound.hidden
+    ):
         own = sorted(
             (bound.bindings[it].from_us, bound.bindings[it].to_us) for it in bound.readable
         )
@@ -297,10 +313,11 @@ def _may_count(inputs: Inputs, it: Episode, times_us: list[int]) -> bool:
 
 
 def _no_excursion(scope: Scope, inputs: Inputs, alarms: list[_Alarm]) -> LedgerError:
-    twin_id, alarm = scope.twin_id, excerpt(scope.request.alarm)
+    twin_id = scope.twin_id
+    alarm = excerpt(scope.request.alarm)
     detail = f"the readings of {twin_id} have no alarm {alarm}"
     advice = "To prove that a period had none, name its beginning and its end."
-    if any(it.bound for it in inputs.sources):
+    if any(source.bound for source in inputs.sources):
         detail += ", as far as you may read the private ones and this mirror has them yet"
     if alarms:
         time_us = max(it.time_us for it in alarms)

@@ -112,12 +112,14 @@ class Draft:
         self._rights.require_twin(twin)
         # The leaf of a private series has its last public sample, which would pass for the latest.
         stale = self._rights.private_series_keys(twin)
-        readable = self._rights.readable_keys(twin, [it.encode() for it in keys if it not in stale])
+        readable = self._rights.readable_keys(
+            twin, [key.encode() for key in keys if key not in stale]
+        )
         piece = self._state(height)
         for part in parts_claim(self._builder, {twin: readable}, height).twins:
             piece[Slot("twin", height, twin)] = replace(part, leaves=())
-            for each in filter(keeps, part.leaves):
-                piece[Slot("leaf", height, twin, each.leaf.key)] = each
+            for leaf in filter(keeps, part.leaves):
+                piece[Slot("leaf", height, twin, leaf.leaf.key)] = leaf
         return piece
 
     def values(self, height: int, keys: Sequence[bytes]) -> Piece:
@@ -126,7 +128,7 @@ class Draft:
             self._rights.require_state(key)
         claim = state_claim(self._builder, keys, height)
         self._rights.require_no_neighbour(claim)
-        values = {Slot("value", height, key=each.key): each for each in claim.values}
+        values = {Slot("value", height, key=proof.key): proof for proof in claim.values}
         return self._state(height) | values
 
     def present(self, height: int, keys: Sequence[bytes]) -> Piece:
@@ -140,7 +142,8 @@ class Draft:
         In the twin's tree it may end at the hashes of another entry, which must not be hidden.
         In the state tree it discloses what an empty period of totals does.
         """
-        chain, key = self._builder.chain, private_leaf_key(series).encode()
+        chain = self._builder.chain
+        key = private_leaf_key(series).encode()
         proof = chain.twin_property(twin_id, key, height).proof
         may = self._rights.visibility
         if proof and (may.whole or may.reads_all_of(twin_id) or proof.end is End.EMPTY):
@@ -222,7 +225,7 @@ def size_of(record: Any) -> int:
     """Returns at least the size of a claim's record in a bundle."""
     if is_dataclass(record):
         entries = (
-            size_of(each.name) + size_of(getattr(record, each.name)) for each in fields(record)
+            size_of(field.name) + size_of(getattr(record, field.name)) for field in fields(record)
         )
         return len(encode({})) + sum(entries)
     if isinstance(record, tuple):
@@ -251,11 +254,13 @@ class Queue[Item]:
 
         `least_bytes` returns a lower bound of that piece's cost, without making it.
         """
-        self.items, self.total = items, max(total, len(items))
+        self.items = items
+        self.total = max(total, len(items))
         self._least_bytes = least_bytes
         self.added: list[Item] = []
         self.refused = defaultdict[str, int](int)
-        self._waiting, self._piece_of = deque(items), piece_of
+        self._waiting = deque(items)
+        self._piece_of = piece_of
 
     @property
     def cut(self) -> int:
@@ -264,7 +269,9 @@ class Queue[Item]:
 
     def fill(self, draft: Draft, bytes_max: int) -> None:
         """Adds items until they have used some bytes, or the draft is full."""
-        floor, missed, tries_left = max(draft.room - bytes_max, 0), list[Item](), _MISSES_MAX
+        floor = max(draft.room - bytes_max, 0)
+        missed = list[Item]()
+        tries_left = _MISSES_MAX
         while self._waiting and tries_left and draft.room > floor:
             item = self._waiting.popleft()
             if self._least_bytes(item) > max(draft.room - floor, _BULKY_BYTES):

@@ -59,8 +59,8 @@ def update_piece(
     else:
         operations = [*operation_messages(signed_transactions.split(row.signed).body)]
     if accompanying is Accompanying.CHOSEN:
-        for each in operations:
-            if reason := _why_unchosen(scope, each, row.block_time_us):
+        for operation in operations:
+            if reason := _why_unchosen(scope, operation, row.block_time_us):
                 return reason
     if any(it >= scope.to_us for each in operations for _, it in _dates(each, row.block_time_us)):
         return LATER
@@ -124,7 +124,9 @@ def update_queue(
         update = readable.transaction(scope.view, scope.twin_id, row.version)
         if update is None or update.height > scope.newest or _effect_of(update):
             return 0
-        height, index, signed = update.height, update.transaction_index, update.signed
+        height = update.height
+        index = update.transaction_index
+        signed = update.signed
         if not draft.may_disclose(height, index, signed, b""):
             return 0
         return draft.cost({Slot("transaction", height, index): signed})
@@ -168,7 +170,7 @@ def clauses(scope: Scope, draft: Draft) -> Queue[str]:
         if (row := readable.addition(scope.view, version)) is None:
             return MISSING
         operations = operation_messages(signed_transactions.split(row.signed).body)
-        if any(each.WhichOneof("kind") not in _OF_RULES for each in operations):
+        if any(operation.WhichOneof("kind") not in _OF_RULES for operation in operations):
             return OTHERS
         return draft.public_operation(row.height, row.transaction_index, row.signed, b"")
 

@@ -89,7 +89,10 @@ class _Building:
     """
 
     def __init__(self, scope: Scope, dispute: Dispute, prover: Prover) -> None:
-        self._scope, self._prover, self._view, self._id = scope, prover, scope.view, scope.twin_id
+        self._scope = scope
+        self._prover = prover
+        self._view = scope.view
+        self._id = scope.twin_id
         self._draft = Draft(prover.builder, proof_rights(scope.view), MAX_BYTES)
         self._dispute, self._layers = dispute, dispute.layers
         self._period = dispute.from_us, dispute.to_us
@@ -97,13 +100,14 @@ class _Building:
         self._series = self._main_series()
         self._readings: list[Reading] = []
         self._hours: dict[int, PeriodRecord] = {}
-        self._public, self._first_heights = b"", list[int]()
+        self._public = b""
+        self._first_heights = list[int]()
         self._wanted = defaultdict[int, _Wanted](lambda: _Wanted([], [], []))
         self._last = self._wanted[scope.newest]
 
     def _main_series(self) -> str:
         """Returns the series that has the peak, or else another one that the clause reads."""
-        own = [SERIES_PREFIX + it for it in self._clause.series]
+        own = [SERIES_PREFIX + series for series in self._clause.series]
         own.sort(key=lambda it: it != self._dispute.inputs.condition.peak_path)
         known = readable.readable_keys(self._view, [self._id])
         keys = [key for path in own for key in leaf_keys(path) if key in known]
@@ -113,15 +117,15 @@ class _Building:
     def _start_us(self) -> int:
         """The time at which the clause must have bound the twin, as a verifier chooses it."""
         duration_us = 0 if self._clause.in_total else self._clause.duration_us
-        episodes = (it for layer in reversed(self._layers) for it in layer.episodes)
-        starts_us = [it.start_us for it in episodes if it.held_us >= duration_us]
+        episodes = (episode for layer in reversed(self._layers) for episode in layer.episodes)
+        starts_us = [episode.start_us for episode in episodes if episode.held_us >= duration_us]
         return max([*starts_us, *self._times_us(), self._period[0]][0], self._period[0])
 
     @property
     def _lost_us(self) -> set[int]:
         """The times at which no reading ends an episode: the next are others', or it is retired."""
         inputs = self._dispute.inputs
-        lost_us = {us for it in inputs.sources for a, b, _ in it.lost for us in (a, b - 1)}
+        lost_us = {us for source in inputs.sources for a, b, _ in source.lost for us in (a, b - 1)}
         return lost_us | {inputs.end_us} if inputs.condition.has_samples else lost_us
 
     def _times_us(self) -> list[int]:
@@ -132,7 +136,8 @@ class _Building:
 
     def prove_states(self, progress: OnProgress) -> None:
         """Adds all that is wanted of each state."""
-        draft, count = self._draft, len(self._wanted)
+        draft = self._draft
+        count = len(self._wanted)
         for done, (height, wanted) in enumerate(sorted(self._wanted.items())):
             progress("Proving the states", done, count)
             draft.insist(draft.twin(height, self._id, wanted.leaves))
@@ -159,14 +164,16 @@ class _Building:
         if not self._series:
             return
         key = SERIES_PREFIX + self._series
-        for each in self._periods():
-            self._last.values.append(each.encode())
-            if hour := readable.totals_at(self._view, each):
-                self._hours[each.period.from_us] = hour
+        for period in self._periods():
+            self._last.values.append(period.encode())
+            if hour := readable.totals_at(self._view, period):
+                self._hours[period.period.from_us] = hour
                 revisions = range(1, hour.revisions + 1)
-                self._last.present.extend(correction_key(each, it) for it in revisions)
+                self._last.present.extend(
+                    correction_key(period, revision) for revision in revisions
+                )
         if (
-            max(sum(it.samples for it in self._hours.values()), len(self._times_us()))
+            max(sum(record.samples for record in self._hours.values()), len(self._times_us()))
             > READINGS_MAX
         ):
             raise _too_large(f"over {READINGS_MAX:,} readings")
@@ -174,7 +181,7 @@ class _Building:
         if key in readable.private_series_keys(self._view, self._id):
             self._add_private(ask)
         # The series' record says whether there are readings before the period.
-        if any(it.cuts(*self._period)[0] for it in self._layers):
+        if any(layer.cuts(*self._period)[0] for layer in self._layers):
             self._last.leaves.append(key)
         self._add_recordings()
 
@@ -182,12 +189,23 @@ class _Building:
         """Yields each hour that has samples, and between them the longest empty periods."""
         time_us, to_us = self._period
         for _ in range(PERIODS_MAX):
-            *longer, key = (TotalsKey(self._id, self._series, it) for it in periods_at(time_us))
+            *longer, key = (
+                TotalsKey(self._id, self._series, period) for period in periods_at(time_us)
+            )
             whole = (
-                it for it in longer if it.period.from_us == time_us and it.period.to_us <= to_us
+                totals_key
+                for totals_key in longer
+                if totals_key.period.from_us == time_us and totals_key.period.to_us <= to_us
             )
             yield (
-                key := next((it for it in whole if not readable.has_totals(self._view, it)), key)
+                key := next(
+                    (
+                        totals_key
+                        for totals_key in whole
+                        if not readable.has_totals(self._view, totals_key)
+                    ),
+                    key,
+                )
             )
             if (time_us := key.period.to_us) == to_us:
                 return
@@ -205,14 +223,15 @@ class _Building:
             row.time_us >= from_us, row.time_us < to_us, row.height <= newest, readable.counts(row)
         )
         rows = sorted(self._view.rows(query), key=lambda it: (it[0] // HOUR_US, it[1], it[2]))
-        is_short = len(rows) < sum(it.samples for it in self._hours.values())
+        is_short = len(rows) < sum(hour.samples for hour in self._hours.values())
         if is_short and self._view.history_from > 1:
             detail = "this mirror lacks older blocks, and with them readings of the period"
             raise LedgerError(Code.PRUNED, detail, next_step="Ask another member's mirror.")
         return [(it.time_us, readable.value_in(it)) for it in rows]
 
     def _add_private(self, ask: AskNode | None) -> None:
-        newest, hours = self._scope.newest, Hours(*self._period, "samples")
+        newest = self._scope.newest
+        hours = Hours(*self._period, "samples")
         attempt = series_attempt(
             self._view, self._id, self._series, hours, newest, has_public=bool(self._hours)
         )
@@ -221,8 +240,11 @@ class _Building:
         proof = ask(attempt.question)
         attempt.check(claim := proof.proven.disclosed)
         self._draft.insist(self._draft.series(newest, self._series, claim))
-        bindings, start_us = proof.series.record.bindings if proof.series else (), self._start_us
-        own = [it.begun for it in bindings if it.from_us <= start_us <= it.to_us]
+        bindings = proof.series.record.bindings if proof.series else ()
+        start_us = self._start_us
+        own = [
+            binding.begun for binding in bindings if binding.from_us <= start_us <= binding.to_us
+        ]
         self._first_heights += sorted(own)[:1]
         cut = narrowed(bindings)
         for number in claim.withheld if isinstance(claim, SeriesClaim) else ():
@@ -243,9 +265,13 @@ class _Building:
         first = hours.get(start_us - start_us % HOUR_US)
         if len(versions) > _RECORDINGS_MAX:
             episodes = self._layers[1].episodes or self._layers[0].episodes
-            times_us = [us for it in episodes[:1] for us in (it.peak_us or start_us, it.counted_us)]
+            times_us = [
+                us
+                for episode in episodes[:1]
+                for us in (episode.peak_us or start_us, episode.counted_us)
+            ]
             own = filter(None, (hours.get(us - us % HOUR_US) for us in (start_us, *times_us)))
-            versions = {min(versions), *(it.first_version for it in own)}
+            versions = {min(versions), *(record.first_version for record in own)}
         for version in sorted(versions | self._doubted()):
             if (update := self._update(version)) is None:
                 continue
@@ -257,16 +283,18 @@ class _Building:
     def _doubted(self) -> set[int]:
         """Returns the versions by which a verifier compares the authors of an episode."""
         update = readable.updates(self._view, self._id).c
-        hours = {us: (it.first_version, it.last_version) for us, it in self._hours.items()}
+        hours = {us: (hour.first_version, hour.last_version) for us, hour in self._hours.items()}
         hours = {us: it for us, it in hours.items() if self._hours[us].samples}
         ends = {version for it in hours.values() for version in it}
         query = select(update.version, update.authors).where(update.version.in_(ends))
-        authors, hours_us = dict(self._view.rows(query)), sorted(hours)
+        authors = dict(self._view.rows(query))
+        hours_us = sorted(hours)
         late_us = late_hours(hours, (us for us, _ in self._readings))
-        urgent, others = list[set[int]](), list[set[int]]()
-        for it in (each for layer in reversed(self._layers) for each in layer.episodes):
-            first = bisect_left(hours_us, it.start_us - it.start_us % HOUR_US)
-            if not (own_us := hours_us[first : bisect_right(hours_us, it.counted_us)]):
+        urgent = list[set[int]]()
+        others = list[set[int]]()
+        for episode in (each for layer in reversed(self._layers) for each in layer.episodes):
+            first = bisect_left(hours_us, episode.start_us - episode.start_us % HOUR_US)
+            if not (own_us := hours_us[first : bisect_right(hours_us, episode.counted_us)]):
                 continue
             pair = {hours[own_us[0]][0], hours[own_us[-1]][1]}
             if own_us[-1] == hours_us[-1] or len({authors.get(each) for each in pair}) > 1:
@@ -287,9 +315,9 @@ class _Building:
         numbers = readable.custody_between(view, self._id, *self._period)
         if len(numbers) > ENTRIES_MAX:
             raise _too_large(f"over {ENTRIES_MAX:,} hand-overs")
-        entries = [readable.custody_entry(view, self._id, it) for it in numbers]
+        entries = [readable.custody_entry(view, self._id, number) for number in numbers]
         self._last.values.append(custody_key(self._id))
-        self._last.present.extend(entry_key(self._id, it) for it in numbers)
+        self._last.present.extend(entry_key(self._id, number) for number in numbers)
         first = entries[0] if entries and entries[0].origin.height <= newest else None
         if first is None:
             self._add_owners(self._period[1], newest + 1, 0)
@@ -325,8 +353,8 @@ class _Building:
             if min(times_us) >= until_us:
                 before = update.c.version < version
                 break
-        episodes = (it for layer in self._layers for it in layer.episodes)
-        if any(it.start_us < until_us for it in episodes):
+        episodes = (episode for layer in self._layers for episode in layer.episodes)
+        if any(episode.start_us < until_us for episode in episodes):
             query = select(update.c.version).where(update.c.height > opening, before)
             self._add_receipts(query.order_by(update.c.version))
 
@@ -339,7 +367,7 @@ class _Building:
             update.c.version < end_version,
         )
         sold_us = max(map(min, self._view.rows(query)), default=0)
-        if any(it.start_us < sold_us for layer in self._layers for it in layer.episodes):
+        if any(episode.start_us < sold_us for layer in self._layers for episode in layer.episodes):
             detail = (
                 f"{self._id} was sold in the block that made it, so no file shows who had it before"
             )
@@ -375,7 +403,8 @@ class _Building:
 
     def add_clause(self) -> None:
         """Adds the version, and what bound the twin when the readings were taken and recorded."""
-        newest, rule = self._scope.newest, split_version_name(self._dispute.rule)[0]
+        newest = self._scope.newest
+        rule = split_version_name(self._dispute.rule)[0]
         self._last.values.extend([version_key(self._dispute.rule), rule_key(rule)])
         by_date = min(height_at(self._view, self._start_us) + 1, newest)
         owners = readable.changes_of(self._view, self._id, readable.OWNER).c
@@ -383,7 +412,7 @@ class _Building:
         if self._view.scalar(select(func.count(owners.version))) > 1:
             # A rule that follows a sale has no date of its own, so only a state dates it.
             times_us = (self._start_us, *self._times_us()[:1])
-            heights |= {min(height_at(self._view, it), newest) for it in times_us}
+            heights |= {min(height_at(self._view, time_us), newest) for time_us in times_us}
         for height in heights:
             query = select(owners.text).where(owners.written <= height)
             if owner := self._view.scalar(query.order_by(owners.version.desc()).limit(1)):
@@ -395,9 +424,9 @@ class _Building:
     def computed(self) -> Proof | None:
         """Returns the file from which a verifier computes what the mirror finds, if any."""
         sources = self._dispute.inputs.sources
-        if not self._clause.is_simple or any(it.eras for it in sources):
+        if not self._clause.is_simple or any(source.eras for source in sources):
             return None
-        properties = [it.key for it in sources if not is_series(it.key)]
+        properties = [source.key for source in sources if not is_series(source.key)]
         if not properties:
             return self._prover.bundle(self._claim(self._draft))
         draft = self._draft.copy()
@@ -409,9 +438,14 @@ class _Building:
             if error.code is Code.PROOF_STATE:  # a property has changed, or is of no simple type
                 return None
             raise
-        figures, times_us = proof.proven.claim.facts["figures"], self._times_us()
+        figures = proof.proven.claim.facts["figures"]
+        times_us = self._times_us()
         ends_us = {it["end_us"] for it in (*figures["excursions"], *figures["shorter"])} - {None}
-        found_us = {it.end_us for it in self._layers[0].episodes if it.to_us < self._period[1]}
+        found_us = {
+            episode.end_us
+            for episode in self._layers[0].episodes
+            if episode.to_us < self._period[1]
+        }
         found_us -= {*times_us[:1], *self._lost_us}
         is_same = not proof.proven.is_complete or ends_us == found_us
         return proof if is_same else None
@@ -433,13 +467,16 @@ class _Building:
         has_samples = self._dispute.inputs.condition.has_samples
         for as_recorded, layer in zip((False, True), self._layers, strict=True):
             first_us = next((us for us in layer.times_us if us >= from_us), to_us)
-            for it in layer.episodes:
-                if has_samples and it.to_us <= first_us and it.to_us in self._lost_us:
+            for episode in layer.episodes:
+                if has_samples and episode.to_us <= first_us and episode.to_us in self._lost_us:
                     continue  # an earlier reading would only hold through withheld time
-                start_us, is_open = max(it.start_us, from_us), it.to_us >= to_us
-                is_open = is_open or it.to_us in self._lost_us
-                until_us = max(min(it.moment_us, to_us), start_us) if is_open else it.counted_us
-                stated.append(StatedEpisode(start_us, until_us, is_open, it.peak, as_recorded))
+                start_us = max(episode.start_us, from_us)
+                is_open = episode.to_us >= to_us
+                is_open = is_open or episode.to_us in self._lost_us
+                until_us = (
+                    max(min(episode.moment_us, to_us), start_us) if is_open else episode.counted_us
+                )
+                stated.append(StatedEpisode(start_us, until_us, is_open, episode.peak, as_recorded))
         if not stated:
             detail = f"a verifier cannot evaluate {self._dispute.rule}, so it cannot prove no alarm"
             raise LedgerError(Code.BAD_REQUEST, detail, next_step="Ask for evidence of the period.")

@@ -62,7 +62,7 @@ def _add(scope: Scope, draft: Draft, ask: AskNode | None, series: str, bytes_max
                 f"The PRIVATE series {name(series)} has totals {unit}, from"
                 f" {moment(from_us)} to {moment(to_us)}."
             )
-            scope.left_out += [f"Of {name(series)}: {each}" for each in proof.series.gaps]
+            scope.left_out += [f"Of {name(series)}: {gap}" for gap in proof.series.gaps]
             return ""
     return _NO_ROOM
 

@@ -61,9 +61,12 @@ def readable_keys(view: View, twin_ids: Collection[str]) -> list[str]:
 
 def private_series_keys(view: View, twin_id: str) -> list[str]:
     """Returns the keys of those private series of a twin that its access rules do not hide."""
-    twin, reads = find_private_twin(view.state, twin_id), view.visibility.reads_series
+    twin = find_private_twin(view.state, twin_id)
+    reads = view.visibility.reads_series
     return [
-        SERIES_PREFIX + it for it in (twin.series if twin else ()) if reads(TwinId(twin_id), it)
+        SERIES_PREFIX + series
+        for series in (twin.series if twin else ())
+        if reads(TwinId(twin_id), series)
     ]
 
 
@@ -72,9 +75,17 @@ def earliest_us(view: View, twin_id: TwinId, series: str) -> list[int]:
     record = find_private_series(view.state, twin_id, series)
     if record is None or not view.visibility.reads_series(twin_id, series):
         return []
-    own = {each.collection for each in record.bindings if each.is_read_by(view.visibility.reader)}
+    own = {
+        binding.collection
+        for binding in record.bindings
+        if binding.is_read_by(view.visibility.reader)
+    }
     collections = [find_collection(view.state, each) for each in own]
-    starts_us = [each.first_day * DAY_US for each in collections if each and each.day_bits]
+    starts_us = [
+        collection.first_day * DAY_US
+        for collection in collections
+        if collection and collection.day_bits
+    ]
     query = select(schema.series.c.earliest_us).filter_by(twin_id=twin_id, name=series)
     return starts_us + [it for (it,) in view.rows(query)]
 
@@ -87,7 +98,8 @@ def private_paths(view: View, twin_id: TwinId) -> list[str]:
 
 def twins(view: View) -> Subquery:
     """Returns `twins`, and whether a rule created each, as `by_rule`."""
-    twin, first = alias(schema.twins, "case"), alias(schema.updates, "case").c
+    twin = alias(schema.twins, "case")
+    first = alias(schema.updates, "case").c
     by_rule = select(first.version).where(
         first.twin_id == twin.c.twin_id, first.version == 1, first.authors.contains("@")
     )
@@ -131,7 +143,9 @@ def updates(view: View, twin_id: TwinId) -> Subquery:
     if view.visibility.whole or view.visibility.reads_all_of(twin_id):
         return query.subquery()
     tables = (changes(view), alarms(view, twin_id), closings(view, twin_id))
-    versions = union(*(select(it.c.version).where(it.c.twin_id == twin_id) for it in tables))
+    versions = union(
+        *(select(table.c.version).where(table.c.twin_id == twin_id) for table in tables)
+    )
     return query.where(schema.updates.c.version.in_(versions)).subquery()
 
 

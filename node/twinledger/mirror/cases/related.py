@@ -57,22 +57,24 @@ class Related:
         self._spells_of_parts: Sequence[Row[Any]] = ()
         if scope.request.with_parts or scope.request.relationships:
             self._find_parts(links)
-        scope.links = {(each.source_id, each.key) for each in (*self.orders[0], *self.parts)}
+        scope.links = {(row.source_id, row.key) for row in (*self.orders[0], *self.parts)}
 
     def _find_parts(self, links: Subquery) -> None:
         scope, key = self._scope, self._spells.c.key
         is_part: Sql = ~self._is_order
-        if wanted := [escape_relationship(each) for each in scope.request.relationships]:
+        if wanted := [
+            escape_relationship(relationship) for relationship in scope.request.relationships
+        ]:
             self._require_names(wanted, links)
             prefixes = (f"{RELATIONSHIP_PREFIX}{each}/" for each in wanted)
-            is_wanted = or_(*(func.substr(key, 1, len(it)) == it for it in prefixes))
+            is_wanted = or_(*(func.substr(key, 1, len(prefix)) == prefix for prefix in prefixes))
             is_part = and_(is_wanted, or_(is_part, ~self._goes_on))
         rows, total = scope.from_both_ends(select(self._spells).where(is_part))
         self._spells_of_parts = rows
         self._has_all &= len(rows) == total
-        by_version = sorted(rows, key=lambda each: each.version)
-        newest = {(each.source_id, each.key): each for each in by_version}
-        self.parts = [each for each in rows if newest[each.source_id, each.key] is each]
+        by_version = sorted(rows, key=lambda row: row.version)
+        newest = {(row.source_id, row.key): row for row in by_version}
+        self.parts = [row for row in rows if newest[row.source_id, row.key] is row]
 
     def _require_names(self, wanted: Sequence[str], links: Subquery) -> None:
         scope = self._scope
@@ -84,15 +86,16 @@ class Related:
 
     def heights(self) -> list[int]:
         """Returns the heights at which the twins last got something dated before the end."""
-        scope, change = self._scope, readable.changes(self._scope.view).c
+        scope = self._scope
+        change = readable.changes(self._scope.view).c
         rows = [*self.orders[0], *self.parts]
         query = select(func.max(change.height)).where(
-            change.twin_id.in_({each.other_id for each in rows}),
+            change.twin_id.in_({row.other_id for row in rows}),
             change.key.in_([STATUS, *scope.keys]),
             change.time_us < scope.to_us,
         )
         latest = scope.view.scalar(query) if rows and scope.request.to_us is not None else None
-        return [latest or 0, *(each.height for each in rows)]
+        return [latest or 0, *(row.height for row in rows)]
 
     def order_queue(self, draft: Draft, states: States) -> Queue[Row[Any]]:
         """Returns the work orders, each with its relationship, its status and its creation."""
@@ -131,7 +134,8 @@ class Related:
 
     def fitting_queue(self, draft: Draft, parts: Sequence[Row[Any]]) -> Queue[tuple[str, int]]:
         """Returns the period's fittings of some parts, and their removals before the last."""
-        scope, last = self._scope, {(each.source_id, each.key): each for each in parts}
+        scope = self._scope
+        last = {(row.source_id, row.key): row for row in parts}
         updates = list[tuple[str, int]]()
         for link in self._spells_of_parts:
             newest = last.get((link.source_id, link.key))
@@ -148,7 +152,9 @@ class Related:
         self, draft: Draft, states: States, link: Row[Any], keys: Sequence[str]
     ) -> Piece | str:
         """Returns a state with a relationship and its other twin, or why there is none."""
-        scope, other, heights = self._scope, link.other_id, draft.state_heights
+        scope = self._scope
+        other = link.other_id
+        heights = draft.state_heights
         last = min(states.end, scope.last_height(other), (link.next_height or scope.newest + 1) - 1)
         if last < link.height:
             return _NEVER_HELD
@@ -157,7 +163,9 @@ class Related:
         try:
             piece = {} if last in heights else states.piece(last)
             piece |= draft.twin(last, link.source_id, [link.key])
-            return piece | draft.twin(last, other, keys, lambda it: self._keeps(link, last, it))
+            return piece | draft.twin(
+                last, other, keys, lambda proof: self._keeps(link, last, proof)
+            )
         except LedgerError as error:
             if error.code is not Code.PRUNED:
                 raise
@@ -165,7 +173,9 @@ class Related:
 
     def _keeps(self, link: Row[Any], height: int, proof: LeafProof) -> bool:
         """Returns whether a related twin's value in a state may be shown, and notes it if not."""
-        scope, key, time_us = self._scope, proof.leaf.key.decode(), dated(proof)
+        scope = self._scope
+        key = proof.leaf.key.decode()
+        time_us = dated(proof)
         if time_us >= scope.to_us:
             scope.left_out.append("Values of related twins that are dated after the period.")
             return False
@@ -190,7 +200,7 @@ class Related:
             )
         ids = self._ids(self._has_status, ~self._is_order, self._goes_on)
         if STATUS in self._scope.keys:
-            ids -= {each.other_id for each in self.parts}
+            ids -= {row.other_id for row in self.parts}
         if ids:
             yield (
                 f"The status of related twins that may be work orders: {_some(ids)}."
@@ -206,14 +216,15 @@ class Related:
 
 
 def _some(twin_ids: set[str]) -> str:
-    return some([name(each) for each in sorted(twin_ids)]) + " or so" * (
+    return some([name(twin_id) for twin_id in sorted(twin_ids)]) + " or so" * (
         len(twin_ids) == LISTED_MAX
     )
 
 
 def _links(scope: Scope) -> tuple[Subquery, bool]:
     """Returns the readable relationships that ever were, and whether those are all."""
-    view, change = scope.view, readable.changes(scope.view).c
+    view = scope.view
+    change = readable.changes(scope.view).c
     ever, has_all = incoming.links_ever(view, scope.twin_id)
     inward = ever.add_columns(ever.selected_columns.source_id.label("other_id"))
     up_to_last_slash = func.rtrim(change.key, func.replace(change.key, "/", ""))
@@ -230,7 +241,8 @@ def _links(scope: Scope) -> tuple[Subquery, bool]:
 
 def _spells(scope: Scope, link: Subquery) -> Subquery:
     """Returns the rows of `Related` for some relationships."""
-    changes, later = readable.changes(scope.view), readable.changes(scope.view).c
+    changes = readable.changes(scope.view)
+    later = readable.changes(scope.view).c
     change = changes.c
     following = (
         select(later.version)
@@ -276,7 +288,8 @@ def _goes_on(scope: Scope, twin_id: Sql) -> Sql:
     """Returns the condition that a twin was neither finished nor retired before the period."""
     change = readable.changes(scope.view).c
     own = select(func.lower(change.text)).where(change.twin_id == twin_id)
-    status, is_earlier = own.where(change.key == STATUS), change.time_us < scope.from_us
+    status = own.where(change.key == STATUS)
+    is_earlier = change.time_us < scope.from_us
     before = status.where(is_earlier).order_by(change.version.desc()).limit(1).scalar_subquery()
     during = status.where(~is_earlier, change.time_us < scope.to_us)
     retired = own.where(change.key == readable.RETIRED, change.json == "true", is_earlier)

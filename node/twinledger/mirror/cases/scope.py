@@ -56,7 +56,8 @@ class Scope:
     @classmethod
     def of(cls, view: View, request: CaseRequest, newest: int) -> "Scope":
         """Returns the scope of a request with names as typed. Raises TWIN_NOT_FOUND or BAD_PATH."""
-        twin_id, alarm = view.twin(request.twin_id).twin_id, request.alarm
+        twin_id = view.twin(request.twin_id).twin_id
+        alarm = request.alarm
         request = replace(request, twin_id=twin_id, alarm=alarm and escape_path(alarm))
         return cls(view, request, newest)
 
@@ -106,7 +107,7 @@ class Scope:
             return dict(self.view.rows(query))
 
         since = self.view.once((Scope.names_later_owner, self.request), buyers)
-        return any(since.get(it.partition("/")[0], INT_MAX) <= height for it in authors.split())
+        return any(since.get(word.partition("/")[0], INT_MAX) <= height for word in authors.split())
 
     def from_both_ends(self, query: Select[Any], *groups: str) -> tuple[Sequence[Row[Any]], int]:
         """Returns rows with `time_us` and their number: the last, the first, the last but one...
@@ -114,14 +115,16 @@ class Scope:
         The groups take turns, so that thousands of one alarm do not crowd out a single other one.
         """
         rows = query.subquery()
-        keys, order = [rows.c[name] for name in groups], [rows.c.time_us, rows.c.height, *rows.c]
+        keys = [rows.c[name] for name in groups]
+        order = [rows.c.time_us, rows.c.height, *rows.c]
         ranked = select(
             rows,
             func.row_number().over(partition_by=keys, order_by=order).label("rank"),
             func.count().over(partition_by=keys).label("alike"),
             func.count().over().label("total"),
         ).subquery()
-        early, late = 2 * ranked.c.rank, 2 * (ranked.c.alike - ranked.c.rank) + 1
+        early = 2 * ranked.c.rank
+        late = 2 * (ranked.c.alike - ranked.c.rank) + 1
         turn = case((early < late, early), else_=late)
         listed = self.view.rows(
             select(ranked).order_by(turn, ranked.c.time_us.desc()).limit(LISTED_MAX)
@@ -146,12 +149,14 @@ def named(keys: Iterable[str]) -> str:
 
 def choose_values(scope: Scope, part_ids: Sequence[str]) -> None:
     """Sets the scope's keys. Raises PROPERTY_NOT_FOUND, BAD_PATH or BAD_REQUEST."""
-    own, private = readable.readable_keys(scope.view, [scope.twin_id]), _private_keys(scope)
+    own = readable.readable_keys(scope.view, [scope.twin_id])
+    private = _private_keys(scope)
     if scope.request.values:
         chosen, private = _named_keys(scope, own, private, part_ids)
     else:
         own.sort(key=lambda key: not key.startswith(SERIES_PREFIX))
-        chosen, rest = own[:VALUES_MAX], own[VALUES_MAX:]
+        chosen = own[:VALUES_MAX]
+        rest = own[VALUES_MAX:]
         if chosen:
             scope.choices.append(
                 f"No values were named, so it has those that you may read: {named(chosen)}."
@@ -169,25 +174,31 @@ def choose_values(scope: Scope, part_ids: Sequence[str]) -> None:
             f"The private value of {named(once_public)}, but NOT its earlier public ones. {advice}"
         )
     series = readable.private_series_keys(scope.view, scope.twin_id)
-    scope.keys, scope.own_keys = chosen, [it for it in chosen if it in own and it not in series]
+    scope.keys = chosen
+    scope.own_keys = [it for it in chosen if it in own and it not in series]
     scope.private_series = [short_name(each) for each in chosen if each in series]
-    of_parts = {key for it in part_ids for key in readable.private_series_keys(scope.view, it)}
+    of_parts = {
+        key for part_id in part_ids for key in readable.private_series_keys(scope.view, part_id)
+    }
     if keys := [each for each in chosen if each in of_parts]:
         scope.left_out.append(f"{named(keys)} of some related twins: private.")
 
 
 def _private_keys(scope: Scope) -> list[str]:
     paths = readable.private_paths(scope.view, scope.twin_id)
-    return [each for each in paths if each.startswith(_PREFIXES)]
+    return [path for path in paths if path.startswith(_PREFIXES)]
 
 
 def _named_keys(
     scope: Scope, own: Sequence[str], private: Sequence[str], part_ids: Sequence[str]
 ) -> tuple[list[str], list[str]]:
     """Returns the public keys that the request names, of the twin or its parts, and the private."""
-    known, chosen, secret = [*own, *readable.readable_keys(scope.view, part_ids)], [], list[str]()
+    known = [*own, *readable.readable_keys(scope.view, part_ids)]
+    chosen = []
+    secret = list[str]()
     for name in scope.request.values:
-        keys, hidden = _matching(name, known), _matching(name, private)
+        keys = _matching(name, known)
+        hidden = _matching(name, private)
         if not keys and not hidden:
             raise _no_such_value(scope, name, [*known, *private])
         chosen += keys
@@ -207,13 +218,13 @@ def _candidates(name: str) -> list[str]:
 
 def _matching(name: str, keys: Iterable[str]) -> list[str]:
     """Returns the keys at a name, and those below it."""
-    prefixes = tuple(f"{each}/" for each in _candidates(name))
+    prefixes = tuple(f"{candidate}/" for candidate in _candidates(name))
     return [key for key in keys if f"{key}/".startswith(prefixes)]
 
 
 def _no_such_value(scope: Scope, name: str, keys: Sequence[str]) -> LedgerError:
     for key in keys:
-        if any(each.startswith(f"{key}/") for each in _candidates(name)):
+        if any(candidate.startswith(f"{key}/") for candidate in _candidates(name)):
             detail = f"{short_name(key)} was written whole, so name it instead of {excerpt(name)}"
             return LedgerError(Code.BAD_REQUEST, detail)
     known = [*dict.fromkeys(map(short_name, keys))]

@@ -40,7 +40,7 @@ class Held(NamedTuple):
 
     def is_shown(self, heights: Sequence[int]) -> bool:
         """Returns whether one of these states has the value."""
-        return any(self.first <= each <= self.last for each in heights)
+        return any(self.first <= height <= self.last for height in heights)
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +69,9 @@ def end_height(scope: Scope, related_heights: Sequence[int]) -> int:
 
     That is the last block before the end, or the last that brought something dated before it.
     """
-    view, blocks, updates = scope.view, BLOCKS, readable.updates(scope.view, scope.twin_id)
+    view = scope.view
+    blocks = BLOCKS
+    updates = readable.updates(scope.view, scope.twin_id)
     if scope.request.to_us is None:
         return scope.newest
     before = select(blocks.height).where(blocks.time_us < scope.to_us)
@@ -78,7 +80,7 @@ def end_height(scope: Scope, related_heights: Sequence[int]) -> int:
         before.order_by(blocks.time_us.desc(), blocks.height.desc()).limit(1),
         of_twin.where(event_time(updates) < scope.to_us),
     )
-    heights = [*related_heights, *(view.scalar(each) or 0 for each in queries)]
+    heights = [*related_heights, *(view.scalar(query) or 0 for query in queries)]
     created = view.scalar(of_twin.where(updates.c.version == 1)) or 0
     is_early = max(heights) < created and not scope.private_series  # their samples make no update
     if is_early and not readable.has_samples_before(view, scope.twin_id, scope.to_us):
@@ -139,7 +141,9 @@ class States:
 
     def add_ends(self, bytes_max: int) -> None:
         """Adds the values at the end and at the beginning, and what proves how long they held."""
-        scope, draft, floor = self._scope, self._draft, self._draft.room - bytes_max
+        scope = self._scope
+        draft = self._draft
+        floor = self._draft.room - bytes_max
         piece = self.piece(self.end)
         draft.insist({slot: each for slot, each in piece.items() if slot.kind != "leaf"})
         for slot in sorted(piece, key=lambda slot: draft.cost({slot: piece[slot]})):
@@ -153,7 +157,9 @@ class States:
             if old.written < new.written:
                 self._add(new.written - 1, floor)
         for position in (0, 1):
-            ends = (each.ends[position] for each in self._courses.values() if each.ends[position:])
+            ends = (
+                course.ends[position] for course in self._courses.values() if course.ends[position:]
+            )
             for held in sorted(ends, key=lambda each: each.last):
                 if not held.is_shown(draft.state_heights):
                     self._add(held.last, floor, with_next_header=True)
@@ -176,17 +182,20 @@ class States:
 
     def add_between(self, bytes_max: int) -> None:
         """Adds removals, extremes, every value of the properties with few, and some of the rest."""
-        draft, floor = self._draft, self._draft.room - bytes_max
+        draft = self._draft
+        floor = self._draft.room - bytes_max
         for queue in self._removals.values():
             queue.fill(draft, (draft.room - floor) // 4)
-        courses = sorted(self._courses.values(), key=lambda each: each.count)
-        long = [each for each in courses if each.count > STATES]
-        for held in chain.from_iterable(each.extremes for each in reversed(courses)):
+        courses = sorted(self._courses.values(), key=lambda course: course.count)
+        long = [course for course in courses if course.count > STATES]
+        for held in chain.from_iterable(course.extremes for course in reversed(courses)):
             if not held.is_shown(draft.state_heights):
                 self._add(held.last, floor)
-        for held in (it for each in courses if each.count <= STATES for it in each.others):
+        for held in (
+            other for course in courses if course.count <= STATES for other in course.others
+        ):
             self._add(held.last, floor)
-        for turn in zip_longest(*(each.others for each in long)):
+        for turn in zip_longest(*(course.others for course in long)):
             for held in filter(None, turn):
                 if not held.is_shown(draft.state_heights):
                     self._add(held.last, floor)
@@ -208,12 +217,13 @@ class States:
 
     def omissions(self) -> Iterator[str]:
         """Yields a sentence for each property whose values are not all shown."""
-        scope, leaves = self._scope, self._draft.records("leaf")
+        scope = self._scope
+        leaves = self._draft.records("leaf")
         own = [each.leaf for slot, each in leaves if slot.holder == scope.twin_id]
         for key, course in self._courses.items():
             total = course.count
             if key == OWNER:
-                included = sum(each.is_shown(self._draft.state_heights) for each in course.others)
+                included = sum(other.is_shown(self._draft.state_heights) for other in course.others)
                 if included < total:
                     yield f"The states of {total - included:,} of {total:,} owners. {LARGER}"
                 continue
@@ -242,7 +252,7 @@ class States:
         if course.key in self._too_large:
             return "there is no room. A larger size gives more."
         heights = self._draft.state_heights
-        is_plan_met = all(each.is_shown(heights) for each in course.others)
+        is_plan_met = all(other.is_shown(heights) for other in course.others)
         if is_plan_met and len(course.others) < STATES:
             return "replaced within their own block, or recorded after a later owner took over."
         if is_plan_met or len(heights) >= STATES:
@@ -252,7 +262,7 @@ class States:
     def absences(self) -> Iterator[str]:
         """Yields a sentence if some chosen properties had no value in the period."""
         included = {slot.key.decode() for slot, _ in self._draft.records("leaf")}
-        empty = [key for key, it in self._courses.items() if not it.count and key != OWNER]
+        empty = [key for key, course in self._courses.items() if not course.count and key != OWNER]
         if keys := [key for key in empty if key not in included]:
             yield f"{named(keys)}: {name(self._scope.twin_id)} had no such value in the period."
 
@@ -278,8 +288,10 @@ def _migrations(scope: Scope, end: int) -> list[tuple[Row[Any], Row[Any]]]:
 
 def _course(scope: Scope, key: str, end: int) -> _Course:
     """Reads a property's course: one pass in the database, and a few dozen steps in an index."""
-    view, change = scope.view, readable.changes_of(scope.view, scope.twin_id, key).c
-    time_us, is_proven = change.time_us, change.height <= scope.newest
+    view = scope.view
+    change = readable.changes_of(scope.view, scope.twin_id, key).c
+    time_us = change.time_us
+    is_proven = change.height <= scope.newest
     rows: Select[Any] = select(
         change.version, change.written.label("height"), time_us, change.removed
     ).where(is_proven)
@@ -303,9 +315,10 @@ def _course(scope: Scope, key: str, end: int) -> _Course:
             later = later.where(each.height < change.written)
             following = view.scalar(later.order_by(change.version).limit(1))
             spans.append(Held(each.height, end if following is None else min(end, following - 1)))
-        return [each for each in dict.fromkeys(spans) if each.first <= each.last]
+        return [span for span in dict.fromkeys(spans) if span.first <= span.last]
 
-    others, extremes = earliest(), list[Row[Any]]()
+    others = earliest()
+    extremes = list[Row[Any]]()
     last = [*view.rows(during.order_by(*newest_first).limit(1))] or begins
     ends = held(last) + held((begins + others)[:1])
     if least is not None and least != greatest:
@@ -315,8 +328,8 @@ def _course(scope: Scope, key: str, end: int) -> _Course:
         others = [
             row
             for column in (time_us, change.version)
-            for each in _steps(getattr(others[0], column.name), getattr(last[0], column.name))
-            for row in view.rows(during.where(column >= each).order_by(column).limit(1))
+            for step in _steps(getattr(others[0], column.name), getattr(last[0], column.name))
+            for row in view.rows(during.where(column >= step).order_by(column).limit(1))
         ]
     return _Course(
         key,

@@ -42,7 +42,9 @@ class SeriesTotals:
     """One series in a draft."""
 
     def __init__(self, scope: Scope, draft: Draft, series: str) -> None:
-        self._scope, self._draft, self._series = scope, draft, series
+        self._scope = scope
+        self._draft = draft
+        self._series = series
         self._periods: Sequence[Period] = ()
         self._piece: Piece = {}
         self._is_cut = False
@@ -63,10 +65,11 @@ class SeriesTotals:
 
     def add_coarsely(self, bytes_max: int) -> None:
         """Adds the fewest periods, the corrections, and the samples of a sparse series."""
-        draft, floor = self._draft, self._draft.room - bytes_max
+        draft = self._draft
+        floor = self._draft.room - bytes_max
         ranges = (self._widened(each, _MONTH) for each in (self._asked, self._sampled))
         if not self._is_empty or self._is_in_calendar():
-            self._choose([(each, _MONTH) for each in ranges], bytes_max * 3 // 4)
+            self._choose([(span, _MONTH) for span in ranges], bytes_max * 3 // 4)
         self._corrections.fill(draft, draft.room - floor)
         if self._has_all_corrections:
             self._samples.fill(draft, draft.room - floor)
@@ -94,14 +97,16 @@ class SeriesTotals:
         asked, sampled = self._asked, self._sampled
         plans = [(asked, _HOUR), (asked, _DAY), (sampled, _HOUR), (sampled, _DAY)]
         plans += [(asked, _MONTH), (sampled, _MONTH)]
-        choices = [(it, unit) for own, unit in plans for it in self._variants(own, unit)]
+        choices = [(variant, unit) for own, unit in plans for variant in self._variants(own, unit)]
         self._choose(choices, bytes_max + self._draft.room - room)
         if self._periods and not self._is_cut:
             self._divide(floor=room - bytes_max)
 
     def _divide(self, floor: int) -> None:
         """Spends the rest of the room on dividing the months and days whose values vary most."""
-        draft, newest, row = self._draft, self._scope.newest, self._totals
+        draft = self._draft
+        newest = self._scope.newest
+        row = self._totals
         query = select(row.period, row.from_us, row.min, row.max).where(
             row.period != "hour",
             row.min < row.max,
@@ -112,12 +117,14 @@ class SeriesTotals:
             periods_at(from_us)[_MONTH if unit == "month" else _DAY]: greatest - least
             for unit, from_us, least, greatest in self._scope.view.rows(query)
         }
-        while varied := [each for each in self._periods if each in spreads]:
+        while varied := [period for period in self._periods if period in spreads]:
             whole = max(varied, key=spreads.__getitem__)
             unit = periods_at(whole.from_us).index(whole) + 1
             shorter = [*self._cover(_Range(whole.from_us, whole.to_us), unit)]
-            periods = sorted({*self._periods, *shorter} - {whole}, key=lambda each: each.from_us)
-            keys = sorted(self._key(each).encode() for each in shorter)
+            periods = sorted(
+                {*self._periods, *shorter} - {whole}, key=lambda period: period.from_us
+            )
+            keys = sorted(self._key(period).encode() for period in shorter)
             if len(periods) > PERIODS_MAX or not draft.add(
                 draft.values(newest, keys), draft.room - floor
             ):
@@ -127,7 +134,8 @@ class SeriesTotals:
 
     def _variants(self, own: _Range, unit: int) -> Iterator[_Range]:
         """Yields a range that is widened only at an open end, and then at both."""
-        request, wide = self._scope.request, self._widened(own, unit)
+        request = self._scope.request
+        wide = self._widened(own, unit)
         from_us = wide.from_us if request.from_us is None else own.from_us
         yield _Range(from_us, wide.to_us if request.to_us is None else own.to_us)
         yield wide
@@ -148,7 +156,9 @@ class SeriesTotals:
 
     def _take(self, periods: Sequence[Period], bytes_max: int) -> int:
         """Keeps the newest of some periods that fit, and returns their number."""
-        draft, piece, count = self._draft, Piece(), 0
+        draft = self._draft
+        piece = Piece()
+        count = 0
         for period in reversed(periods):
             more = draft.values(self._scope.newest, [self._key(period).encode()])
             bytes_max -= draft.cost({slot: it for slot, it in more.items() if slot not in piece})
@@ -175,11 +185,11 @@ class SeriesTotals:
 
     def _widened(self, own: _Range, unit: int) -> _Range:
         """Returns a range rounded outwards to a unit, as far as that takes in no further sample."""
-        starts = (each.from_us for each in periods_at(own.from_us)[unit:])
-        ends = (each.to_us for each in periods_at(own.to_us - 1)[unit:])
+        starts = (period.from_us for period in periods_at(own.from_us)[unit:])
+        ends = (period.to_us for period in periods_at(own.to_us - 1)[unit:])
         return _Range(
-            next(it for it in starts if self._filled(_Range(it, own.from_us))[0] is None),
-            next(it for it in ends if self._filled(_Range(own.to_us, it))[0] is None),
+            next(start for start in starts if self._filled(_Range(start, own.from_us))[0] is None),
+            next(end for end in ends if self._filled(_Range(own.to_us, end))[0] is None),
         )
 
     def _filled(self, own: _Range) -> tuple[int | None, int | None]:
@@ -188,7 +198,7 @@ class SeriesTotals:
         query = select(hour_us).where(self._totals.period == "hour").limit(1)
         query = query.where(hour_us >= own.from_us, hour_us < own.to_us)
         orders = (hour_us.asc(), hour_us.desc())
-        first_us, last_us = (self._scope.view.scalar(query.order_by(each)) for each in orders)
+        first_us, last_us = (self._scope.view.scalar(query.order_by(order)) for order in orders)
         return first_us, last_us
 
     def _has_totals(self, period: Period) -> bool:
@@ -225,7 +235,8 @@ class SeriesTotals:
 
     def _sample_queue(self) -> Queue[Row[Any]]:
         """Returns the versions that recorded the samples of a sparse series, the newest first."""
-        scope, period = self._scope, (self._scope.from_us, self._scope.to_us)
+        scope = self._scope
+        period = (self._scope.from_us, self._scope.to_us)
         need = Need(scope.twin_id, period, Take.LAST, SPARSE_MAX + 1, height=scope.newest)
         row = readable.samples(scope.view, scope.twin_id, self._series, need).c
         query = select(row.version).where(
@@ -238,12 +249,13 @@ class SeriesTotals:
     def choices(self) -> Iterator[str]:
         """Yields a sentence if the totals or their corrections reach beyond the period."""
         added = self._corrections.added
-        if any(self._scope.names_later_owner(it.authors, it.height) for it in added):
+        if any(self._scope.names_later_owner(row.authors, row.height) for row in added):
             yield f"A later owner corrected {name(self._series)}, so the file names that company."
         if not self._periods:
             return
         scope = self._scope
-        from_us, to_us = self._periods[0].from_us, self._periods[-1].to_us
+        from_us = self._periods[0].from_us
+        to_us = self._periods[-1].to_us
         if from_us < scope.from_us or to_us > scope.to_us:
             extra = "That takes in no further sample."
             if self._has_samples(from_us, scope.from_us) or self._has_samples(scope.to_us, to_us):
@@ -261,7 +273,8 @@ class SeriesTotals:
 
     def omissions(self) -> Iterator[str]:
         """Yields a sentence for each thing that is missing."""
-        series, periods = name(self._series), self._periods
+        series = name(self._series)
+        periods = self._periods
         if self._is_empty:
             yield f"{series}: {name(self._scope.twin_id)} has no such sample in the period."
         elif not periods:
@@ -287,7 +300,7 @@ class SeriesTotals:
     def resolution(self) -> Iterator[str]:
         """Yields a sentence if the totals are coarser than hours."""
         filled = filter(self._has_totals, self._periods)
-        lengths_us = [each.to_us - each.from_us for each in filled]
+        lengths_us = [period.to_us - period.from_us for period in filled]
         if max(lengths_us, default=0) > HOUR_US and self.is_chart:
             unit = "day" if max(lengths_us) == 24 * HOUR_US else "month"
             share = "partly " * (min(lengths_us) <= (HOUR_US if unit == "day" else 24 * HOUR_US))

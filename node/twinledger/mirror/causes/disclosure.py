@@ -66,8 +66,11 @@ def inputs_are_readable(view: View, twin_id: Sql, rule: Sql, version: Sql, heigh
 
 def _has_hidden_target(view: View, twin_id: Sql, height: Sql) -> Sql:
     """Returns the condition that a row of `rule_inputs` leads to a hidden value in a block."""
-    links, removals = alias(schema.changes, "link"), alias(schema.changes, "removal")
-    link, removal, name = links.c, removals.c, RELATIONSHIP_PREFIX + _INPUTS.relationship
+    links = alias(schema.changes, "link")
+    removals = alias(schema.changes, "removal")
+    link = links.c
+    removal = removals.c
+    name = RELATIONSHIP_PREFIX + _INPUTS.relationship
     target_id = func.substr(link.key, func.length(name) + 2)
     path = func.substr(_INPUTS.path, func.length(RELATED + _INPUTS.relationship) + 2)
     is_gone = select(removal.version).where(

@@ -47,7 +47,8 @@ _FIRINGS: Final = schema.firings.c
 
 def explained(view: View, rows: Sequence[Row[Any]]) -> Iterator[ExplainedFiring]:
     """Yields rows of `firings` with their causes, until those exceed `history.BYTES_MAX`."""
-    definition_of, read_bytes = definitions(view), 0
+    definition_of = definitions(view)
+    read_bytes = 0
     for position, of_cause in groupby(rows, attrgetter("height", "transaction_index")):
         if read_bytes > history.BYTES_MAX:
             return
@@ -76,11 +77,12 @@ class _Transaction:
 
     def explain(self, row: Row[Any]) -> ExplainedFiring:
         """Returns one of its rows of `firings`."""
-        view, definition = self.view, self._definition(row)
+        view = self.view
+        definition = self._definition(row)
         rights.confirm(view, row.twin_id, definition.watched_paths)
         if row.related_id:
             rights.confirm(view, row.related_id)
-        earlier = [each for each in self._earlier(row) if each.twin_id == row.twin_id]
+        earlier = [update for update in self._earlier(row) if update.twin_id == row.twin_id]
         notice = self._notice(row)
         is_own = not (row.related_id or notice)
         why = self._why(row) if is_own else _Why(self._stated_us(row) or row.block_time_us)
@@ -88,7 +90,7 @@ class _Transaction:
             corrected_causes.of_firing(view, row, why.version) if is_own else ((), 0)
         )
         if definition.second is not None and definition.kind is RuleKind.WHEN:
-            corrected = tuple(_marked(view, each, why, definition.second) for each in corrected)
+            corrected = tuple(_marked(view, cause, why, definition.second) for cause in corrected)
         transaction = self._row()
         signed = (u for u in earlier if not names.is_rule_version(u.origin.authors[0]))
         readable_cause = next(history.disclosed(view, signed), None)
@@ -105,8 +107,8 @@ class _Transaction:
             transaction_id=bytes.fromhex(transaction.transaction_id),
             authors=authors or tuple(transaction.authors.split() * view.visibility.whole),
             effects=tuple(
-                FiringEffect(TwinUpdate.from_message(each), describe(each.operation, done=True))
-                for each in history.disclosed(view, self._effects(row))
+                FiringEffect(TwinUpdate.from_message(update), describe(update.operation, done=True))
+                for update in history.disclosed(view, self._effects(row))
             ),
             code=row.code,
             detail=(row.detail or "") if view.visibility.whole else "",
@@ -137,7 +139,7 @@ class _Transaction:
 
     def _earlier(self, row: Row[Any]) -> list[pb.TwinUpdate]:
         """Returns the updates that a rule saw. Conditions do not see the effects of any `when`."""
-        earlier = takewhile(lambda each: each.operation_index < row.position, self.updates)
+        earlier = takewhile(lambda update: update.operation_index < row.position, self.updates)
         if self._definition(row).kind is RuleKind.WHEN:
             earlier = takewhile(
                 lambda u: not is_when(u.origin.authors[0], self.definition_of), earlier
@@ -156,7 +158,8 @@ class _Transaction:
         return _notice_in(effects[0]) if effects else None
 
     def _why(self, row: Row[Any]) -> _Why:
-        scene, match = self._scene(row), Match()
+        scene = self._scene(row)
+        match = Match()
         if scene.rule.second is None:
             with suppress_codes(Code.RULE_TOO_COSTLY):
                 match = Match(self._stated_us(row))
@@ -168,7 +171,9 @@ class _Transaction:
             find = partial(self._matches, row, scene.rule.second)
             match = self.view.once(key, find)[row.position]
         values = match.values
-        inputs = tuple(RuleInput.of(it, *values.get(it, (UNKNOWN, UNKNOWN))) for it in scene.paths)
+        inputs = tuple(
+            RuleInput.of(path, *values.get(path, (UNKNOWN, UNKNOWN))) for path in scene.paths
+        )
         time_us = row.block_time_us if match.time_us is None else match.time_us
         return _Why(time_us, inputs, scene.version(row.twin_id), match.by_effect)
 
@@ -200,7 +205,8 @@ class _Transaction:
         query = select(schema.firings).filter_by(**{each: getattr(row, each) for each in shared})
         rows = self.view.rows(query.order_by(_FIRINGS.position))
         own = [each for each in rows if not (each.related_id or self._notice(each))]
-        results, seen = dict[int, Match](), set[int]()
+        results = dict[int, Match]()
+        seen = set[int]()
         for each in own if second.reads_before or not second.is_timed else ():
             scene = self._last_effects(each) if each.failed else None
             if scene is not None and len(scene.settled) not in seen:
@@ -212,7 +218,7 @@ class _Transaction:
                     results[each.position] = Match(None, _at_end(scene), True)
         own = [each for each in own if each.position not in results]
         acts = [Recorded(each.failed, self._stated_us(each)) for each in own]
-        started = [index for index, each in enumerate(acts) if not each.failed]
+        started = [index for index, act in enumerate(acts) if not act.failed]
         if started and acts[started[-1]].time_us is None:  # the parts state the last firing's time
             stated = (self._stated_us(each) for each in rows if each.related_id and each.effects)
             acts[started[-1]] = Recorded(False, next(stated, None))
@@ -231,7 +237,7 @@ class _Transaction:
 
     def _last_effects(self, row: Row[Any]) -> Scene | None:
         """Returns the last firing of a `when` before a row, if it changed the row's twin."""
-        updates = [each for each in self.updates if each.operation_index < row.position]
+        updates = [update for update in self.updates if update.operation_index < row.position]
         first = len(updates) - 1
         while first >= 0 and (self._is_derived(updates[first]) or _notice_in(updates[first])):
             first -= 1
@@ -239,7 +245,7 @@ class _Transaction:
             return None
         while first and updates[first - 1].operation_index == updates[first].operation_index - 1:
             first -= 1  # the event of a firing leaves a gap before its effects
-        if all(each.twin_id != row.twin_id for each in updates[first:]):
+        if all(update.twin_id != row.twin_id for update in updates[first:]):
             return None
         return self._scene(row, updates[first:], updates[:first])
 
@@ -261,11 +267,13 @@ def _marked(
     view: View, cause: CorrectedCause, why: _Why, second: Edition2Clauses
 ) -> CorrectedCause:
     """Marks a sample of the duration, and the last before it; the last two if it reads `before`."""
-    change, from_us = cause.correction, why.time_us - second.duration_us
+    change = cause.correction
+    from_us = why.time_us - second.duration_us
     if change.time_us > why.time_us:  # a sample of the future fires with the time of its block
-        values = [each.after for each in why.inputs if each.key == change.key]
+        values = [source.after for source in why.inputs if source.key == change.key]
         return CorrectedCause(change, change.old in values)
-    between, versions = (change.time_us + 1, from_us + 1), range(why.version + 1)
+    between = (change.time_us + 1, from_us + 1)
+    versions = range(why.version + 1)
     need = Need(change.twin_id, between, Take.FIRST, 2, change.series, versions=versions)
     table = table_for(view, [need])
     sample = table.c

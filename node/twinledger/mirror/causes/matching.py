@@ -56,7 +56,8 @@ class _Point(NamedTuple):
 def became_true(scene: Scene) -> bool | None:
     """Returns whether a scene's updates made a condition true; None if that is not known."""
     with suppress_codes(Code.RULE_TOO_COSTLY):
-        past, end = scene.past(), scene.end()
+        past = scene.past()
+        end = scene.end()
         if State.UNKNOWN not in (end.state, past and past.state):
             return end.is_true and not (past and past.is_true)
     return None
@@ -68,24 +69,30 @@ def of_when(
     """Returns what a `when` read at each act. If it `may_owe` a command, one may only send that."""
     possible: list[list[_Point]] = [[] for _ in acts]
     with suppress_codes(Code.RULE_TOO_COSTLY):
-        has_failed = any(each.failed for each in acts)
+        has_failed = any(act.failed for act in acts)
         points = _Points(scene, second, has_failed=has_failed).all(may_owe=may_owe) if acts else []
         for index, point in _matches(acts, points, scene.budget):
             possible[index].append(point)
         # The mirror has no history of rights, so a failure may be that of reading a related twin.
-        denied = {it: _NOT_KNOWN for it in scene.paths if has_failed and it.startswith(RELATED)}
+        denied = {
+            path: _NOT_KNOWN for path in scene.paths if has_failed and path.startswith(RELATED)
+        }
         return [_agreed(*each, denied) for each in zip(acts, possible, strict=True)]
-    return [Match(each.time_us) for each in acts]
+    return [Match(act.time_us) for act in acts]
 
 
 class _Points:
     """The points of one scene, in the order in which the ledger's `Watcher` comes to them."""
 
     def __init__(self, scene: Scene, second: Edition2Clauses, *, has_failed: bool) -> None:
-        self._scene, self._second, self._has_failed = scene, second, has_failed
+        self._scene = scene
+        self._second = second
+        self._has_failed = has_failed
         self._late, self._fresh = (scene.samples(second, are_late=it) for it in (True, False))
-        self._past, self._is_corrected = scene.past(), scene.is_corrected
-        self._rest, self._change_us = scene.end(is_resting=True), scene.change_us()
+        self._past = scene.past()
+        self._is_corrected = scene.is_corrected
+        self._rest = scene.end(is_resting=True)
+        self._change_us = scene.change_us()
         self._ends = [] if self._fresh and not self._is_corrected else [self._end()]
         self._gap_us = late_gap_us(second)
         self._may_be_denied = has_failed and bool(second.relationships)
@@ -93,7 +100,7 @@ class _Points:
     def all(self, *, may_owe: bool) -> list[_Point]:
         """Returns them; none if the condition is not known at some moment."""
         every = (self._past, self._rest, *self._late, *self._fresh)
-        if any(it and it.state == State.UNKNOWN for it in every):
+        if any(moment and moment.state == State.UNKNOWN for moment in every):
             return []
         if self._second.silent:
             points = [*self._silences()]
@@ -106,7 +113,7 @@ class _Points:
             first_us = 0 if self._ends else last.time_us  # it states the time of any reading
             points.append(_Point(first_us, self._scene.now_us if self._ends else first_us, last))
         points += self._failures() if self._has_failed else ()
-        return [it for it in points if it.first_us <= it.last_us]
+        return [point for point in points if point.first_us <= point.last_us]
 
     def _end(self) -> Moment:
         """Returns the moment of a transaction that brings no sample, or a correction."""
@@ -116,27 +123,33 @@ class _Points:
         return end._replace(time_us=end.time_us if self._change_us is None else self._change_us)
 
     def _beginnings(self) -> Iterator[_Point]:
-        past, second, scene = self._past, self._second, self._scene
+        past = self._past
+        second = self._second
+        scene = self._scene
         if second.is_restless and past and past.is_true:
             yield _Point(scene.now_us, scene.now_us, past)
-        kinds = {it.operation.WhichOneof("kind") for it in scene.updates}
+        kinds = {update.operation.WhichOneof("kind") for update in scene.updates}
         has_other_rights = bool(second.relationships) and not kinds.issubset(_ONLY_VALUES)
         is_always = second.reads_before or self._may_be_denied
-        for old, it in pairwise([None, *self._late]):
-            is_run = old and old.is_true and it and it.time_us - old.time_us <= self._gap_us
-            if it and it.is_true and (is_always or not is_run):
-                yield _Point(it.time_us, it.time_us, it)
-        for old, it in pairwise([None if has_other_rights else past, *self._fresh, *self._ends]):
-            if it and it.is_true and (is_always or not (old and old.is_true)):
-                yield _Point(it.time_us, it.time_us, it)
+        for old, moment in pairwise([None, *self._late]):
+            is_run = old and old.is_true and moment and moment.time_us - old.time_us <= self._gap_us
+            if moment and moment.is_true and (is_always or not is_run):
+                yield _Point(moment.time_us, moment.time_us, moment)
+        for old, moment in pairwise(
+            [None if has_other_rights else past, *self._fresh, *self._ends]
+        ):
+            if moment and moment.is_true and (is_always or not (old and old.is_true)):
+                yield _Point(moment.time_us, moment.time_us, moment)
 
     def _silences(self) -> Iterator[_Point]:
         """A silence fires before the write that ends it, unless that deletes a silent value."""
-        past, rest, now_us = self._past, self._rest, self._scene.now_us
+        past = self._past
+        rest = self._rest
+        now_us = self._scene.now_us
         if past and past.is_true:
             yield _Point(0, now_us, past)
             for each in self._second.silent:
-                old, new = (it.values.get(each, _NOT_KNOWN)[1] for it in (past, rest))
+                old, new = (moment.values.get(each, _NOT_KNOWN)[1] for moment in (past, rest))
                 if new is UNKNOWN or (new is MISSING and old is not MISSING):
                     yield _Point(0, now_us, rest)
             # Under protocol 3, a sample that is too old ends no silence.
@@ -144,22 +157,24 @@ class _Points:
                 yield _Point(alive_us + self._second.duration_us, now_us, rest)
 
     def _late_durations(self) -> Iterator[_Point]:
-        late, duration_us = [] if self._is_corrected else self._late, self._second.duration_us
+        late = [] if self._is_corrected else self._late
+        duration_us = self._second.duration_us
         for first in late[:1]:  # of an earlier transaction's run, the ledger has no value
             yield _Point(first.time_us - self._gap_us, first.time_us, first)
-        for old, it in pairwise(late):
-            if old.is_true and it.time_us - old.time_us <= self._gap_us:
-                yield _Point(old.time_us + 1, it.time_us, old)
+        for old, moment in pairwise(late):
+            if old.is_true and moment.time_us - old.time_us <= self._gap_us:
+                yield _Point(old.time_us + 1, moment.time_us, old)
         if late and (last := late[-1]).is_true:  # it may join a run that arrived before it
             first_us = max(last.time_us + 1, late[0].time_us + duration_us)
             yield _Point(first_us, last.time_us + duration_us, last)
 
     def _fresh_durations(self) -> Iterator[_Point]:
-        old, last_us = self._past, -1
-        for it in self._fresh:
+        old = self._past
+        last_us = -1
+        for moment in self._fresh:
             if old and old.is_true:
-                yield _Point(last_us + 1, it.time_us, old)
-            old, last_us = it, it.time_us
+                yield _Point(last_us + 1, moment.time_us, old)
+            old, last_us = moment, moment.time_us
         if self._ends and old and old.is_true and self._change_us is not None:
             yield _Point(last_us + 1, self._change_us, self._past or self._ends[0])
             last_us = max(last_us, self._change_us)
@@ -168,19 +183,29 @@ class _Points:
 
     def _failures(self) -> Iterator[_Point]:
         """The ledger records the first, after the firings."""
-        late, doubted = [] if self._second.silent else self._late, []
-        for old, it in pairwise([None, *late]) if self._second.duration_us else ():
+        late = [] if self._second.silent else self._late
+        doubted = []
+        for old, moment in pairwise([None, *late]) if self._second.duration_us else ():
             # A duration also fails where the ledger cannot know how long it lasted.
-            is_near = old and it and it.time_us - old.time_us <= self._gap_us
-            doubted += [it] if it and it.is_true and (self._is_corrected or not is_near) else []
-        ends = [it._replace(time_us=self._scene.now_us) for it in self._ends]
+            is_near = old and moment and moment.time_us - old.time_us <= self._gap_us
+            doubted += (
+                [moment]
+                if moment and moment.is_true and (self._is_corrected or not is_near)
+                else []
+            )
+        ends = [end._replace(time_us=self._scene.now_us) for end in self._ends]
         failed = [
             [it for it in each if it.state == State.FAILED][:1]
             for each in (late, self._fresh + ends)
         ]
         denied = [*late, *self._fresh, *ends] * self._may_be_denied
-        for it in (*doubted[: 1 if self._is_corrected else None], *failed[0], *failed[1], *denied):
-            yield _Point(it.time_us, it.time_us, it, only_fails=True)
+        for moment in (
+            *doubted[: 1 if self._is_corrected else None],
+            *failed[0],
+            *failed[1],
+            *denied,
+        ):
+            yield _Point(moment.time_us, moment.time_us, moment, only_fails=True)
 
 
 def _matches(
@@ -208,11 +233,11 @@ def _matches(
 def _agreed(act: Recorded, possible: Sequence[_Point], denied: Values) -> Match:
     if not possible:
         return Match(act.time_us)
-    times_us = {time_us for each in possible for time_us in (each.first_us, each.last_us)}
+    times_us = {time_us for point in possible for time_us in (point.first_us, point.last_us)}
     values = {
         path: pair
         for path, pair in possible[0].moment.values.items()
-        if all(_same(pair, it.moment.values.get(path, _NOT_KNOWN)) for it in possible)
+        if all(_same(pair, point.moment.values.get(path, _NOT_KNOWN)) for point in possible)
     }
     return Match(times_us.pop() if len(times_us) == 1 else act.time_us, {**values, **denied})
 

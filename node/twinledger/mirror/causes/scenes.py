@@ -76,9 +76,14 @@ class Scene:
         settled: Sequence[pb.TwinUpdate] = (),
     ) -> None:
         """`position` is the transaction's height and index, and its block's time."""
-        self._view, self._twin_id, self.updates, self.settled = view, twin_id, updates, settled
-        self._position, self.now_us = position[:2], position[2]
-        self.rule, self._condition = rule, Condition(rule)
+        self._view = view
+        self._twin_id = twin_id
+        self.updates = updates
+        self.settled = settled
+        self._position = position[:2]
+        self.now_us = position[2]
+        self.rule = rule
+        self._condition = Condition(rule)
         self.paths, self._lacks_value = self._condition.paths, False
         self._keys = keys_holding(own_paths(rule.expression.paths))
         self.budget = view.once(Scene, lambda: Budget(_WORK_MAX))
@@ -86,9 +91,9 @@ class Scene:
 
     def version(self, twin_id: str, *, is_past: bool = False) -> int:
         """Returns a twin's version before the transaction, or when the rule read it."""
-        if own := [each.version for each in self.updates if each.twin_id == twin_id]:
+        if own := [update.version for update in self.updates if update.twin_id == twin_id]:
             return own[0] - 1 if is_past else own[-1]
-        if own := [each.version for each in self.settled if each.twin_id == twin_id]:
+        if own := [update.version for update in self.settled if update.twin_id == twin_id]:
             return own[-1]
         load = partial(version_before, self._view, twin_id, *self._position)
         return self._view.once(("version before", twin_id, self._position), load)
@@ -107,7 +112,8 @@ class Scene:
 
     def samples(self, second: Edition2Clauses, *, are_late: bool) -> list[Moment]:
         """Returns the ledger's moments of the late samples, or of the others."""
-        moments, result = Moments(self._reader(1), self._reader(0), self.budget), []
+        moments = Moments(self._reader(1), self._reader(0), self.budget)
+        result = []
         moments.add(second, self._arrivals())
         try:
             (moments.begin_late if are_late else moments.begin_fresh)()
@@ -122,7 +128,9 @@ class Scene:
     @property
     def is_corrected(self) -> bool:
         """Whether a series of the condition was corrected."""
-        return any(it.is_corrected for key, it in self._arrivals().items() if key in self._keys)
+        return any(
+            arrivals.is_corrected for key, arrivals in self._arrivals().items() if key in self._keys
+        )
 
     def change_us(self) -> int | None:
         """Returns the time of the cause as the ledger finds it; None if no input was written."""
@@ -143,7 +151,11 @@ class Scene:
     def alive_us(self) -> int | None:
         """Returns the own time of the latest sample of a silent series, if it got samples."""
         keys = keys_holding(self.rule.second.silent if self.rule.second else ())
-        written = (self._latest_us(it, is_past=False) for it in self._arrivals() if it in keys)
+        written = (
+            self._latest_us(arrival, is_past=False)
+            for arrival in self._arrivals()
+            if arrival in keys
+        )
         return max(written, default=None)
 
     def _moment(self, time_us: int, read: Read) -> Moment:
@@ -189,27 +201,31 @@ class Scene:
             self.budget.charge(_SOURCE_WORK * len(self.paths))
             with suppress(LookupError):
                 columns = [*self._columns()]
-                self._states = {it[0]: it[1] for it in columns}, {it[0]: it[2] for it in columns}
+                self._states = (
+                    {column[0]: column[1] for column in columns},
+                    {column[0]: column[2] for column in columns},
+                )
         return self._states
 
     def _columns(self) -> Iterator[tuple[str, object, object]]:
         """Raises LookupError if it is not known which keys or twins hold the rule's inputs."""
-        view, paths = self._view, tuple(self.paths)
+        view = self._view
+        paths = tuple(self.paths)
         load = partial(inputs_of, view, self._condition, self._twin_id, paths=paths)
         inputs = view.once((inputs_of, self._twin_id, paths), load)
         if inputs.doubt_us == END_US:
             raise LookupError(inputs.doubt)
-        holders = keys_holding(path_in_twin(it) for it in paths)
+        holders = keys_holding(path_in_twin(path) for path in paths)
         targets = {self._twin_id}
-        for it in sorted(inputs.sources, key=lambda it: " " in it.column):
-            if it.twin_id not in targets:
+        for source in sorted(inputs.sources, key=lambda it: " " in it.column):
+            if source.twin_id not in targets:
                 continue
-            before, after = self._pair(it, is_holder=it.key in holders)
-            if it.key not in holders and _NOT_KNOWN in (before, after):
-                raise LookupError(it.key)
-            if it.key.startswith(RELATIONSHIP_PREFIX) and (before, after) != (MISSING, MISSING):
-                targets.add(it.key.rpartition("/")[2])
-            yield it.column, before, after
+            before, after = self._pair(source, is_holder=source.key in holders)
+            if source.key not in holders and _NOT_KNOWN in (before, after):
+                raise LookupError(source.key)
+            if source.key.startswith(RELATIONSHIP_PREFIX) and (before, after) != (MISSING, MISSING):
+                targets.add(source.key.rpartition("/")[2])
+            yield source.column, before, after
         yield "", MISSING, MISSING  # so that a rule without any column is known too
 
     def _pair(self, source: Source, *, is_holder: bool) -> list[object]:
@@ -218,12 +234,16 @@ class Scene:
             return [_NOT_KNOWN] * 2  # a hidden map may hold the path
         both = [self._value(source.twin_id, source.key, is_past=it) for it in (True, False)]
         if not is_holder:  # of a relationship or a part, it only matters that it exists
-            both = [PastValue(True) if it.value is UNKNOWN and it.version else it for it in both]
-        return [_NOT_KNOWN if it.value is UNKNOWN else it.value for it in both]
+            both = [
+                PastValue(True) if value.value is UNKNOWN and value.version else value
+                for value in both
+            ]
+        return [_NOT_KNOWN if value.value is UNKNOWN else value.value for value in both]
 
     def _value(self, twin_id: str, key: str, *, is_past: bool) -> PastValue:
         """Returns a property or a series' latest sample. Like all that is hidden, it may miss."""
-        view, version = self._view, self.version(twin_id, is_past=is_past)
+        view = self._view
+        version = self.version(twin_id, is_past=is_past)
         if not view.visibility.reads(TwinId(twin_id), key):
             return PastValue(MISSING)
         arguments = (twin_id, key, version, self.now_us)
@@ -231,7 +251,8 @@ class Scene:
 
     def _arrivals(self) -> dict[str, Arrivals]:
         """Returns the twin's new samples in the rule's series, as execution sorts them."""
-        batches, keys = defaultdict[str, list[Detail]](list), keys_holding(self.paths)
+        batches = defaultdict[str, list[Detail]](list)
+        keys = keys_holding(self.paths)
         for update in self.updates:
             for detail in _samples_of(update) if update.twin_id == self._twin_id else ():
                 batches[detail.name].append(detail)
@@ -250,13 +271,22 @@ def _samples_of(update: pb.TwinUpdate) -> list[Detail]:
     kind = update.operation.WhichOneof("kind")
     if kind not in ("record", "correct_samples"):
         return []
-    operation, twin_id = read_operation(update.operation, WIDEST_LIMITS).value, update.twin_id
+    operation = read_operation(update.operation, WIDEST_LIMITS).value
+    twin_id = update.twin_id
     if kind == "record":
         return [
-            Detail(0, EventKind.SAMPLES_RECORDED, twin_id, it.rule_path, it.times_us, it.values)
-            for it in operation.batches
+            Detail(
+                0,
+                EventKind.SAMPLES_RECORDED,
+                twin_id,
+                batch.rule_path,
+                batch.times_us,
+                batch.values,
+            )
+            for batch in operation.batches
         ]
-    kept = [each for each in operation.changes if not each.withdrawn]
-    times_us, values = [each.time_us for each in kept], [each.new for each in kept]
+    kept = [change for change in operation.changes if not change.withdrawn]
+    times_us = [each.time_us for each in kept]
+    values = [each.new for each in kept]
     key = SERIES_PREFIX + operation.hour.series
     return [Detail(0, EventKind.SAMPLES_CORRECTED, twin_id, key, times_us, values)]

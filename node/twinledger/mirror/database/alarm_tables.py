@@ -50,7 +50,8 @@ def store_alarms(
     """Adds rows of `alarms`, which are open, and of `alarm_closings`, each in the chain's order."""
     bulk.insert(connection, schema.alarms, alarms)
     bulk.insert(connection, schema.alarm_closings, closings)
-    counts, newest = Counter[Values](), dict[Values, Values]()
+    counts = Counter[Values]()
+    newest = dict[Values, Values]()
     for row in alarms:
         group = tuple(row[_POSITIONS[each.name]] for each in _GROUP)
         counts[group] += 1

@@ -45,7 +45,8 @@ def upsert(connection: Connection, table: Table, rows: Sequence[Values]) -> None
     if len(rows) < _STAGED_ROWS_MIN:
         _execute_many(connection, f"{_insertion(table)} {replacing}", rows)
         return
-    staged, driver = f"staged_{table.name}", driver_of(connection)
+    staged = f"staged_{table.name}"
+    driver = driver_of(connection)
     driver.execute(f"CREATE TEMPORARY TABLE IF NOT EXISTS {staged} (LIKE {table.name})")
     _copy(connection, table, staged, rows)
     driver.execute(
@@ -55,7 +56,9 @@ def upsert(connection: Connection, table: Table, rows: Sequence[Values]) -> None
 
 def add_counts(connection: Connection, table: Table, rows: Sequence[Values]) -> None:
     """Adds to the column `count` of rows and sets their others. Missing rows are created."""
-    others = (it.name for it in table.columns if not it.primary_key and it.name != "count")
+    others = (
+        column.name for column in table.columns if not column.primary_key and column.name != "count"
+    )
     adding = f"DO UPDATE SET count = {table.name}.count + excluded.count"
     adding += "".join(f', "{name}" = excluded."{name}"' for name in others)
     statement = f"{_insertion(table)} ON CONFLICT ({_names(table.primary_key)}) {adding}"
@@ -72,7 +75,8 @@ def delete(connection: Connection, table: Table, keys: Sequence[Values]) -> None
 
 def rows_by_key(connection: Connection, table: Table, keys: Sequence[Values]) -> list[Values]:
     """Returns the rows that have these keys, with one step in the index for each."""
-    driver, key = driver_of(connection), list(table.primary_key)
+    driver = driver_of(connection)
+    key = list(table.primary_key)
     query = f"SELECT {_names(table.columns)} FROM {table.name} WHERE ({_names(key)}) ="
     if is_sqlite(connection):
         return _rows_from_sqlite(connection, table, keys)
@@ -85,8 +89,9 @@ def rows_by_key(connection: Connection, table: Table, keys: Sequence[Values]) ->
 
 
 def _rows_from_sqlite(connection: Connection, table: Table, keys: Sequence[Values]) -> list[Values]:
-    key, rows = list(table.primary_key), list[Values]()
-    columns = ", ".join(f'r."{each.name}"' for each in table.columns)
+    key = list(table.primary_key)
+    rows = list[Values]()
+    columns = ", ".join(f'r."{column.name}"' for column in table.columns)
     equal = " AND ".join(f'r."{each.name}" = k.column{at}' for at, each in enumerate(key, 1))
     for first in range(0, len(keys), _ROWS_IN_A_STATEMENT):
         part = keys[first : first + _ROWS_IN_A_STATEMENT]
@@ -116,11 +121,13 @@ def _insert_into_sqlite(
 
     The driver looks for an adapter for each None and each `bytes`, but not for a `bytearray`.
     """
-    driver, size = driver_of(connection), _ROWS_IN_A_STATEMENT
+    driver = driver_of(connection)
+    size = _ROWS_IN_A_STATEMENT
     start = _insertion(table).rpartition(" (")[0]
     whole = len(rows) - len(rows) % size
     for first in range(0, whole, size):
-        marks, bound = [], list[Iterable[Any]]()
+        marks = []
+        bound = list[Iterable[Any]]()
         for column in zip(*rows[first : first + size], strict=True):
             if column[0] is None and column.count(None) == size:
                 marks.append("NULL")
@@ -128,7 +135,8 @@ def _insert_into_sqlite(
                 is_binary = type(column[0]) is bytes and None not in column
                 marks.append("?")
                 bound.append(map(bytearray, column) if is_binary else column)
-        row, parameters = f"({','.join(marks)})", zip(*bound, strict=True)
+        row = f"({','.join(marks)})"
+        parameters = zip(*bound, strict=True)
         if table.indexes and replacing:  # one statement would journal many scattered pages
             driver.executemany(f"{start} {row} {replacing}", parameters)
         else:
@@ -139,7 +147,7 @@ def _insert_into_sqlite(
 
 @cache
 def _replacing(table: Table) -> str:
-    others = (each.name for each in table.columns if not each.primary_key)
+    others = (column.name for column in table.columns if not column.primary_key)
     assignments = ", ".join(f'"{name}" = excluded."{name}"' for name in others)
     action = f"UPDATE SET {assignments}" if assignments else "NOTHING"
     return f"ON CONFLICT ({_names(table.primary_key)}) DO {action}"
@@ -152,7 +160,7 @@ def _insertion(table: Table) -> str:
 
 
 def _names(columns: Iterable[Column[Any]]) -> str:
-    return ", ".join(f'"{each.name}"' for each in columns)
+    return ", ".join(f'"{column.name}"' for column in columns)
 
 
 def _execute_many(connection: Connection, statement: str, rows: Sequence[Values]) -> None:
@@ -168,6 +176,6 @@ def _execute_many(connection: Connection, statement: str, rows: Sequence[Values]
 def _copy(connection: Connection, table: Table, target: str, rows: Sequence[Values]) -> None:
     statement = f"COPY {target} ({_names(table.columns)}) FROM STDIN (FORMAT BINARY)"
     with driver_of(connection).cursor() as cursor, cursor.copy(statement) as copy:
-        copy.set_types([_POSTGRESQL_TYPES[type(each.type).__name__] for each in table.columns])
+        copy.set_types([_POSTGRESQL_TYPES[type(column.type).__name__] for column in table.columns])
         for row in rows:
             copy.write_row(row)

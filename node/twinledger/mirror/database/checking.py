@@ -107,7 +107,8 @@ def check(database: Database) -> Report:
         LedgerError: MIRROR_NOT_READY if there are no tables, or a code that begins with DATABASE.
     """
     with database.reading(None, any_version=True) as connection, scratch_database() as scratch:
-        position, findings = read_position(connection), Findings(scratch)
+        position = read_position(connection)
+        findings = Findings(scratch)
         _check_file(connection, findings)
         records = 0
         if position.height is not None and position.newest is not None:
@@ -128,7 +129,8 @@ def check(database: Database) -> Report:
             if _has(connection, schema.corrections):
                 _check_corrected_samples(connection, findings)
         unsound = _check_versions(connection, scratch, position, findings)
-        listed, count = tuple(findings.listed), findings.counts.total()
+        listed = tuple(findings.listed)
+        count = findings.counts.total()
         return Report(position, records, transactions, listed, count, unsound)
 
 
@@ -176,7 +178,8 @@ def _note_stored(
 def _check_state(
     connection: Connection, header: BlockHeader, roots: Roots, findings: Findings
 ) -> int:
-    count, version = 0, _version(connection)
+    count = 0
+    version = _version(connection)
     tables = [table for table in schema.STATE_TABLES if _has(connection, table)]
     for records in streamed(connection, select(schema.records)):
         count += len(records)
@@ -213,7 +216,8 @@ class _History:
         self._position = position
         self._findings = findings
         self._past = StoredPast(connection, StoredState(connection), position.history_from)
-        self._rows, self._changes = HistoryRows(), ChangeRows(self._past)
+        self._rows = HistoryRows()
+        self._changes = ChangeRows(self._past)
         self._counts = {"transaction_count": 0, "update_count": 0, "sample_count": 0}
         self._history_from = 0
         self._pending_bytes = 0
@@ -235,7 +239,8 @@ class _History:
                     self._findings.add("blocks", (height,), "is missing")
                 elif header.parent_hash.hex() != parent_hash:
                     self._findings.add("blocks", (height,), "does not follow the block before it")
-                parent_hash, height = header.hash().hex(), row.height + 1
+                parent_hash = header.hash().hex()
+                height = row.height + 1
                 self._derive(header, row)
         self._note_expected()
         with self._findings.unless_unreadable(schema.subtrees, ()):
@@ -423,7 +428,8 @@ def _check_last_changes(connection: Connection, position: Position, findings: Fi
 
 def _check_digests(connection: Connection, position: Position, findings: Findings) -> None:
     """Compares the samples of each hour with its totals, unless some of them may be pruned."""
-    samples, state = schema.samples.c, StoredState(connection)
+    samples = schema.samples.c
+    state = StoredState(connection)
     hour = (samples.twin_id, samples.series, samples.time_us // HOUR_US)
     query = select(*hour, samples.time_us, samples.number, samples.json)
     ordered = query.order_by(*hour, samples.version, samples.position)
@@ -466,7 +472,8 @@ def _note_moved_samples(connection: Connection, findings: Findings) -> None:
 def _note_stretch(
     connection: Connection, findings: Findings, stretch: Stretch, rows: list[SampleRow]
 ) -> None:
-    name, times = name_of(connection, stretch.series_id), (stretch.first_us, stretch.last_us)
+    name = name_of(connection, stretch.series_id)
+    times = (stretch.first_us, stretch.last_us)
     findings.note_rows(schema.samples, ((*name, *row[1:]) for row in rows), stored=True)
     firsts, lasts = (
         sorted(

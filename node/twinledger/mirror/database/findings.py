@@ -92,7 +92,8 @@ class Findings:
         self, table: Table, rows: Iterable[tuple[Values, str | None]], *, stored: bool
     ) -> None:
         """Notes rows, each with a value that is compared too unless it is None."""
-        name, length = table.name, len(table.primary_key)
+        name = table.name
+        length = len(table.primary_key)
         entries = (
             (name, _key_text(row[:length]), stored, _digest(row), value and _digest(value))
             for row, value in rows

@@ -127,8 +127,8 @@ def store_commit(connection: Connection, commit: Commit) -> None:
         raise LedgerError(Code.MIRROR_NOT_READY, "its blocks changed while the lake was written")
     change = update(schema.lake) if commit.before else schema.lake.insert()
     connection.execute(change.values(commit.after._asdict()))
-    bulk.delete(connection, schema.lake_files, [each[:3] for each in commit.removed])
-    bulk.upsert(connection, schema.lake_files, [tuple(each) for each in commit.stored])
+    bulk.delete(connection, schema.lake_files, [file[:3] for file in commit.removed])
+    bulk.upsert(connection, schema.lake_files, [tuple(file) for file in commit.stored])
     rows = [(CATALOG, NAMESPACE, *each, None, "TABLE") for each in commit.metadata.items()]
     bulk.upsert(connection, schema.iceberg_tables, rows)
 

@@ -87,14 +87,16 @@ def move_out(connection: Connection, move: Move) -> bool:
         # With `security_invoker`, the view reads that column with its reader's rights.
         grant_column(connection, "moved_days", "from_us", ("sample_rows", "samples", "v_samples"))
     if move.stretches:
-        removed = connection.execute(_REMOVAL, [each._asdict() for each in move.stretches]).rowcount
-        if removed != sum(each.samples for each in move.stretches):
+        removed = connection.execute(
+            _REMOVAL, [stretch._asdict() for stretch in move.stretches]
+        ).rowcount
+        if removed != sum(stretch.samples for stretch in move.stretches):
             raise LedgerError(Code.DATABASE_DAMAGED, "sample_rows was changed by another program")
         bulk.insert(connection, schema.moved_stretches, move.stretches)
     day = select(_DAYS.samples, _DAYS.last_height).filter_by(from_us=move.day_us)
     samples, last_height = connection.execute(day).first() or (0, 0)
-    samples += sum(each.samples for each in move.stretches)
-    last_height = max([last_height, *(each.last_height for each in move.stretches)])
+    samples += sum(stretch.samples for stretch in move.stretches)
+    last_height = max([last_height, *(stretch.last_height for stretch in move.stretches)])
     row = move.day_us, move.examined_height, last_height, samples
     bulk.upsert(connection, schema.moved_days, [row])
     return True
@@ -105,7 +107,8 @@ def return_step(connection: Connection, from_us: int) -> bool:
     end_us = boundary_us(connection)
     if end_us is None or end_us <= from_us:
         return False
-    day_us, count = end_us - DAY_US, 0
+    day_us = end_us - DAY_US
+    count = 0
     for batch in batches_of_day(connection, day_us):
         count += _bring_back(connection, batch)
         if count >= STEP_SAMPLES:
@@ -166,13 +169,14 @@ def recorded_rows(connection: Connection, stretches: Sequence[Stretch]) -> list[
     """Returns the samples that the stored transactions have inside each of some stretches."""
     result: list[list[SampleRow]] = [[] for _ in stretches]
     by_hour = defaultdict[tuple[str, str, int], list[tuple[Stretch, list[SampleRow]]]](list)
-    spans, transactions = set[tuple[str, int, int]](), set[tuple[int, int]]()
+    spans = set[tuple[str, int, int]]()
+    transactions = set[tuple[int, int]]()
     ids = {each.series_id for each in stretches}
-    names = {each: name_of(connection, each) for each in ids}
-    for each, rows in zip(stretches, result, strict=True):
-        twin_id, series = names[each.series_id]
-        by_hour[twin_id, series, each.first_us // HOUR_US].append((each, rows))
-        spans.add((twin_id, each.first_version, each.last_version))
+    names = {identifier: name_of(connection, identifier) for identifier in ids}
+    for stretch, rows in zip(stretches, result, strict=True):
+        twin_id, series = names[stretch.series_id]
+        by_hour[twin_id, series, stretch.first_us // HOUR_US].append((stretch, rows))
+        spans.add((twin_id, stretch.first_version, stretch.last_version))
     for twin_id, first, last in spans:
         span = {"twin": twin_id, "first": first, "last": last}
         transactions.update(map(tuple, connection.execute(_RECORDINGS, span)))
@@ -185,10 +189,10 @@ def recorded_rows(connection: Connection, stretches: Sequence[Stretch]) -> list[
                 for sample in zip(batch.times_us, batch.values, strict=True)
             )
             for position, (series, time_us, value) in enumerate(samples):
-                for each, rows in by_hour.get((record.twin_id, series, time_us // HOUR_US), ()):
-                    is_between = each.first_us < time_us < each.last_us
-                    if is_between and each.first_version <= version <= each.last_version:
-                        key = each.series_id, time_us, version, position
+                for stretch, rows in by_hour.get((record.twin_id, series, time_us // HOUR_US), ()):
+                    is_between = stretch.first_us < time_us < stretch.last_us
+                    if is_between and stretch.first_version <= version <= stretch.last_version:
+                        key = stretch.series_id, time_us, version, position
                         rows.append(SampleRow(*key, *sample_columns(value), height))
     return result
 
@@ -232,26 +236,29 @@ def _stretches(
 
 
 def _batches(stretches: Iterable[Stretch]) -> Iterator[list[Stretch]]:
-    batch, count = list[Stretch](), 0
+    batch = list[Stretch]()
+    count = 0
     for _, of_hour in groupby(stretches, attrgetter("hour_us", "series_id")):
-        for each in of_hour:
-            batch.append(each)
-            count += each.samples
+        for stretch in of_hour:
+            batch.append(stretch)
+            count += stretch.samples
         if count >= STEP_SAMPLES:
             yield batch
-            batch, count = [], 0
+            batch = []
+            count = 0
     if batch:
         yield batch
 
 
 def _bring_back(connection: Connection, stretches: Sequence[Stretch]) -> int:
-    by_day, recorded = defaultdict[int, int](int), recorded_rows(connection, stretches)
-    for each, rows in zip(stretches, recorded, strict=True):
-        if len(rows) != each.samples:
-            heights = f"{each.first_height} to {each.last_height}"
+    by_day = defaultdict[int, int](int)
+    recorded = recorded_rows(connection, stretches)
+    for stretch, rows in zip(stretches, recorded, strict=True):
+        if len(rows) != stretch.samples:
+            heights = f"{stretch.first_height} to {stretch.last_height}"
             detail = f"the transactions of the blocks {heights} lack samples that were moved"
             raise LedgerError(Code.DATABASE_DAMAGED, detail)
-        by_day[each.day_us] += each.samples
+        by_day[stretch.day_us] += stretch.samples
     bulk.insert(connection, schema.sample_rows, sorted(chain.from_iterable(recorded)))
     bulk.delete(connection, schema.moved_stretches, [each[:2] for each in stretches])
     for day_us, count in by_day.items():

@@ -121,7 +121,8 @@ def _has_label(connection: Connection) -> bool:
 
     It may be further down the search path: new tables in front of it would hide an archive.
     """
-    inspector, name = inspect(connection), schema.mirror.name
+    inspector = inspect(connection)
+    name = schema.mirror.name
     if name not in inspector.get_table_names():
         return False
     if not {column["name"] for column in inspector.get_columns(name)} >= _LABEL_COLUMNS:

@@ -66,7 +66,9 @@ class ScratchTable[T]:
         file.execute(f"DROP TABLE IF EXISTS {name}")
         file.execute(f"CREATE TABLE {name} (key BLOB PRIMARY KEY, value BLOB) WITHOUT ROWID")
         self._file, self._name = file, name
-        self._encode, self._decode, self._size = encode, decode, size
+        self._encode = encode
+        self._decode = decode
+        self._size = size
         self._cache: dict[bytes, tuple[T | None, int]] = {}
         self._changed: set[bytes] = set()
         self._bytes = 0
@@ -96,7 +98,8 @@ class ScratchTable[T]:
     def _remember(self, key: bytes, value: T | None) -> None:
         if self._bytes > CACHE_BYTES:
             self._flush()
-            self._cache, self._bytes = {}, 0
+            self._cache = {}
+            self._bytes = 0
         size = _ENTRY_BYTES + len(key) + (0 if value is None else self._size(value))
         self._bytes += size - self._cache.get(key, (None, 0))[1]
         self._cache[key] = value, size
@@ -133,7 +136,8 @@ class Roots:
         leaves = []
         for key, raw in records:
             if position := leaf_position(key, Code.DATA_DAMAGED):
-                path, leaf = tree.path_of(position.key), twin_leaf(position.key, raw)
+                path = tree.path_of(position.key)
+                leaf = twin_leaf(position.key, raw)
                 value_hash = tree.hash_record(leaf.salt, leaf.record)
                 leaves.append((str(position.twin_id), path, leaf_hash(path, value_hash)))
                 continue
@@ -177,7 +181,8 @@ def tree_root(leaves: Iterable[tuple[bytes, bytes]], depth: int = 0) -> bytes:
         while stack and stack[-1][0] > fork:
             level, left = stack.pop()
             right = _lifted(digest, path, top, level + 1) if top > level + 1 else digest
-            digest, top = node_hash(left, right), level
+            digest = node_hash(left, right)
+            top = level
         stack.append((fork, _lifted(digest, path, top, fork + 1) if top > fork + 1 else digest))
         path = next_path
     return stack[0][1]

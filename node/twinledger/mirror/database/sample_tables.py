@@ -119,7 +119,8 @@ def _corrected(
             (time_us, [*changes]) for time_us, changes in groupby(of_series, attrgetter("time_us"))
         )
         while ids and (changes := dict(islice(times, _TIMES_AT_ONCE))):
-            samples, replaced = list[Values](), list[Values]()
+            samples = list[Values]()
+            replaced = list[Values]()
             for time_us, group in _samples_at(connection, source, ids[0][2], [*changes]):
                 sample_values = _SamplesOfTime(group)
                 replaced += sample_values.correct(changes[time_us])
@@ -168,7 +169,9 @@ class _SamplesOfTime:
                 if not alike or alike[0][1][0] >= version:
                     continue
                 row, since = alike.pop(0)
-                key, old, height = row[: len(_KEY)], row[len(_KEY) : -1], row[-1]
+                key = row[: len(_KEY)]
+                old = row[len(_KEY) : -1]
+                height = row[-1]
                 yield *key, version, *old, height, *since, change.height, change.position
                 new = _WITHDRAWN if change.withdrawn else sample_columns(value_of(change.json))
                 self.changed[key] = (*key, *new, height)

@@ -120,7 +120,8 @@ def _with_last_change(
     source: FromClause, twin_id: ColumnElement[str], key: ColumnElement[str]
 ) -> tuple[FromClause, FromClause]:
     """Returns the last change of a key, and its outer join to the source."""
-    last, each = changes.alias("last"), changes.alias("any_change")
+    last = changes.alias("last")
+    each = changes.alias("any_change")
     newest = select(func.max(each.c.version)).where(each.c.twin_id == twin_id, each.c.key == key)
     condition = and_(
         last.c.twin_id == twin_id,
@@ -162,7 +163,8 @@ def _twin_fields() -> Iterator[tuple[str, list[Any]]]:
 
 
 def _lacking_removals(undated: list[Any]) -> Select[*tuple[Any, ...]]:
-    last, later = changes.alias("last"), changes.alias("later")
+    last = changes.alias("last")
+    later = changes.alias("later")
     twin_id, key = last.c.twin_id, last.c.key
 
     def after(prefix: str) -> ColumnElement[str]:

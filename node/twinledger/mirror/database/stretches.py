@@ -56,7 +56,8 @@ class Stretch(NamedTuple):
     @classmethod
     def of(cls, rows: Sequence[SampleRow]) -> Self:
         """Returns the stretch of some rows, which include both ends."""
-        first, last = rows[0], rows[-1]
+        first = rows[0]
+        last = rows[-1]
         return cls(
             *(first.series_id, first.time_us, last.time_us, first.version, last.version),
             *(first.height, last.height, len(rows) - 2, _kind(first)),

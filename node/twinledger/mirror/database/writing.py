@@ -152,7 +152,8 @@ class Writer:
             if not resumes:
                 state_tables.empty_state(connection)
         with scratch_database() as scratch:
-            roots, last_key = Roots(scratch), b""
+            roots = Roots(scratch)
+            last_key = b""
             with self._continuing(newest) as connection, _refusing_bad_records():
                 for chunk in filter(None, _chunks(StoredState(connection).scan(b""))):
                     roots.add(chunk)
@@ -215,10 +216,8 @@ class Writer:
     def store_trees(self, progress: compaction.Progress) -> None:
         """Stores all trees that checkpoints lack."""
         with self._transaction() as connection:
-            total, before = (
-                len(connection.execute(upkeep.WITHOUT_TREE).all()),
-                self._upkeep.finished,
-            )
+            total = len(connection.execute(upkeep.WITHOUT_TREE).all())
+            before = self._upkeep.finished
         while self.advance_trees(1):
             progress("Storing trees", self._upkeep.finished - before, total)
 
@@ -354,7 +353,8 @@ class Writer:
         return connection
 
     def _migrate(self, connection: Connection, version: int) -> None:
-        name, step = self._database.name, partial(self._step, connection)
+        name = self._database.name
+        step = partial(self._step, connection)
         try:
             with typed_errors(name):
                 FORMAT.migrate(f"the database {name}", migrated_as(version), step)
@@ -429,11 +429,13 @@ def _store(connection: Connection, position: Position, blocks: Sequence[Certifie
         writes.update(block.writes or {})
     history_from, complete = position.history_from, position.changes_complete
     past = StoredPast(connection, _StateAfter(connection, writes), 0 if complete else history_from)
-    history, changes = HistoryRows(), ChangeRows(past)
+    history = HistoryRows()
+    changes = ChangeRows(past)
     for block in blocks:
         if (updates := history.add(block)) is None:
             changes.skip_block()
-            history_from, complete = block.header.height + 1, False
+            history_from = block.header.height + 1
+            complete = False
         else:
             changes.add(updates, block.writes)
     bulk.insert(connection, schema.blocks, history.blocks)
@@ -498,7 +500,9 @@ def _set(connection: Connection, **columns: Any) -> None:
 
 
 def _chunks(records: Iterable[tuple[bytes, bytes]]) -> Iterator[list[tuple[bytes, bytes]]]:
-    chunk, size, previous = [], 0, b""
+    chunk = []
+    size = 0
+    previous = b""
     for key, raw in records:
         if key <= previous:
             raise LedgerError(Code.STATE_MISMATCH, "its keys are not ascending")
@@ -507,7 +511,8 @@ def _chunks(records: Iterable[tuple[bytes, bytes]]) -> Iterator[list[tuple[bytes
         size += len(key) + len(raw)
         if size >= CHUNK_BYTES:
             yield chunk
-            chunk, size = [], 0
+            chunk = []
+            size = 0
     yield chunk
 
 

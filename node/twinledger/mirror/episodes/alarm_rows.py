@@ -203,9 +203,11 @@ class AlarmTable:
 
     def save(self, alarms: Iterable[Alarm], stored: Iterable[Alarm]) -> None:
         """Decides which of some alarms are open, and writes those that differ from their rows."""
-        earlier, rows = {it.alarm_id: it for it in stored}, []
+        earlier = {it.alarm_id: it for it in stored}
+        rows = []
         for each in alarms:
-            alarm, old = self._settled(each), earlier.get(each.alarm_id)
+            alarm = self._settled(each)
+            old = earlier.get(each.alarm_id)
             if alarm.state != AlarmState.PENDING and (old is None or _news(old) != _news(alarm)):
                 self.sequence = max(self.sequence + 1, self.now_us)  # it outlasts lost tables
                 alarm = alarm._replace(sequence=self.sequence)
@@ -223,12 +225,14 @@ class AlarmTable:
             return alarm._replace(wake_us=opens_us)
         is_unfounded = alarm.verdict == Verdict.UNFOUNDED
         is_dismissed = is_unfounded and not self._is_protected(alarm)
-        state, wake_us = AlarmState.UNFOUNDED if is_dismissed else AlarmState.OPEN, None
+        state = AlarmState.UNFOUNDED if is_dismissed else AlarmState.OPEN
+        wake_us = None
         # If a new firing or date puts an episode beyond its closing, it has returned too.
         keeps_closing = alarm.kind in (Kind.EPISODE, Kind.TOTAL) and not is_dismissed
         version = alarm.closed_version if keeps_closing else None
         for closing in self.closings(alarm):
-            version, return_us = closing[0], None
+            version = closing[0]
+            return_us = None
             if not is_unfounded:
                 return_us = self._return_us(alarm, closing)
             elif keeps_closing and (alarm.state, alarm.closed_version) == (state, version):
@@ -253,7 +257,8 @@ class AlarmTable:
             WHERE twin_id = ? AND name = ? AND version >= ? AND through_version >= ? AND height <= ?
             AND (? OR block_time_us >= ? AND coalesce(observed_at_us, block_time_us) >= ?)
             ORDER BY version"""
-        first, known_us = max(alarm.version, alarm.closed_version or 0), alarm.known_us
+        first = max(alarm.version, alarm.closed_version or 0)
+        known_us = alarm.known_us
         parameters = (
             *(alarm.twin_id, alarm.name, first, alarm.version, self.view.height),
             *(not known_us, known_us, known_us),
@@ -281,7 +286,8 @@ class AlarmTable:
             return 0
         is_unseen = alarm.last_height > height
         if seen_us is not None and seen_us < closed_us:
-            closed_us, is_unseen = seen_us, block_time_us(self.view, alarm.last_height) > seen_us
+            closed_us = seen_us
+            is_unseen = block_time_us(self.view, alarm.last_height) > seen_us
         if not (alarm.holds or condition.in_total) and alarm.moment_us < closed_us:
             grace_us = max(grace_us, HOUR_US)  # its last readings were on their way
         return 0 if is_unseen and abs(alarm.moment_us - closed_us) >= grace_us else None

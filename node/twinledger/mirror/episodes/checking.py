@@ -36,7 +36,8 @@ _MOVED: Final = (*readings.OLD_SAMPLES, Code.DATABASE_READ_ONLY)
 def check_episodes(database: Database) -> list[Finding]:
     """Returns the tracks whose episodes differ. It leaves out those that wait, or read a clock."""
     with suppress_codes(Code.DATABASE_OLDER), database.reading(None) as connection:
-        view, head = _view(connection), read_head(connection)
+        view = _view(connection)
+        head = read_head(connection)
         if view and head.height <= view.height and head.is_on_chain(connection):
             with suppress_codes(Code.PRUNED):  # the running mirror will scan all again
                 return [*_findings(view.at(head.height))]
@@ -93,14 +94,18 @@ def _is_sound(view: View, track: Track) -> bool:
     known = json.loads(track.sources)
     if inputs.condition.has_clock or "last" in known or known | signature(inputs) != known:
         return True
-    return all(_has_its_episodes(view, Layer(view.connection, track, it)) for it in track.layers)
+    return all(
+        _has_its_episodes(view, Layer(view.connection, track, layer)) for layer in track.layers
+    )
 
 
 def _has_its_episodes(view: View, layer: Layer) -> bool:
     """Compares them period by period, from the first that no moved sample has a part in."""
-    inputs, from_us, last = layer.track.inputs, view.moved_before_us or 0, list[Piece]()
-    for it in layer.episodes(from_us, from_us + 1) if from_us else ():
-        from_us = it.to_us
+    inputs = layer.track.inputs
+    from_us = view.moved_before_us or 0
+    last = list[Piece]()
+    for episode in layer.episodes(from_us, from_us + 1) if from_us else ():
+        from_us = episode.to_us
     compared_us = from_us
     while from_us < END_US:
         request = readings.Request(inputs, from_us, END_US, layer.as_recorded)

@@ -28,7 +28,11 @@ def corrected_periods(table: AlarmTable, track: Track) -> list[tuple[int, int]]:
     """Returns the times on which corrections since the first term bear; in doubt, all."""
     past = Past(table, track)
     every = past.corrections(0, END_US) if track.is_corrected else []
-    own = [(it.from_us, it.to_us) for it in every if it.height >= track.first_height]
+    own = [
+        (correction.from_us, correction.to_us)
+        for correction in every
+        if correction.height >= track.first_height
+    ]
     return own if past.lists_all else [(0, END_US)]
 
 
@@ -49,7 +53,11 @@ def is_claimed(
         if (claim := track.cached((is_claimed, span), partial(_search, past, span))) is not None:
             return claim
         recorded = past.stored(*span, as_recorded=True)  # beyond the limits, these stand in
-        return _is_worse(it, recorded) or any(_has_claim(past, each) for each in recorded) or None
+        return (
+            _is_worse(it, recorded)
+            or any(_has_claim(past, episode) for episode in recorded)
+            or None
+        )
     return None
 
 
@@ -76,28 +84,37 @@ def _search(past: Past, span: tuple[int, int]) -> bool | None:
     before = Layer(past.table.store, track).episodes(span[0] - 1, span[1])
     while past.is_complete:
         # A value from before a dropout would hold through it.
-        from_us = min([span[0], *(it.start_us for it in before if it.state == State.DROPOUT)])
+        from_us = min(
+            [span[0], *(episode.start_us for episode in before if episode.state == State.DROPOUT)]
+        )
         wanted = corrections.with_previous(view, track.inputs, from_us, span[1])
-        height = max((it.height for it in corrections.newest(view, wanted, 1)), default=0)
+        height = max(
+            (correction.height for correction in corrections.newest(view, wanted, 1)), default=0
+        )
         if height < track.first_height:
             return False
         until_us = max(past.horizon_us(height), block_time_us(view, height) + 1)
-        view, period = replace(view, height=height - 1), (min(span[0], until_us - 1), span[1])
+        view = replace(view, height=height - 1)
+        period = (min(span[0], until_us - 1), span[1])
         before = past.stretches(view, height, *period, until_us)
-        held = [it for it in within(before, *span) if it.state == State.HELD]
-        if any(_has_claim(past, it) for it in held):
+        held = [episode for episode in within(before, *span) if episode.state == State.HELD]
+        if any(_has_claim(past, episode) for episode in held):
             return True
         if past.is_complete and any(height in term for term in track.terms):
             after = past.stretches(replace(view, height=height), height + 1, *period, until_us)
-            if any(_is_worse(it, held) for it in within(after, *span) if it.state == State.HELD):
+            if any(
+                _is_worse(episode, held)
+                for episode in within(after, *span)
+                if episode.state == State.HELD
+            ):
                 return True
-        span = hull([span, *(it.span for it in held)])
+        span = hull([span, *(episode.span for episode in held)])
     return None
 
 
 def _is_worse(it: Episode, earlier: list[Episode]) -> bool:
     """Returns whether none of the earlier episodes was as long and as bad."""
     return not any(
-        each.to_us - each.start_us >= it.to_us - it.start_us and each.score >= it.score
-        for each in within(earlier, *it.span)
+        episode.to_us - episode.start_us >= it.to_us - it.start_us and episode.score >= it.score
+        for episode in within(earlier, *it.span)
     )

@@ -34,7 +34,9 @@ class Condition:
 
     def __init__(self, rule: Definition) -> None:
         second, node = rule.second, rule.expression
-        self.rule, self.node, self.reads_now = rule, node, node.reads_now
+        self.rule = rule
+        self.node = node
+        self.reads_now = node.reads_now
         self.duration_us = second.duration_us if second else 0
         self.silent = second.silent if second else ()
         self.in_total = bool(second and second.in_total)
@@ -44,12 +46,16 @@ class Condition:
         self.paths = sorted({it.removeprefix(BEFORE) for it in (*node.paths, *self.silent)})
         self.is_simple = self.is_plain and len(self.paths) == 1 and second is not None
         self.has_samples = not self.silent and any(map(is_sampled, self.paths))
-        self.names = sorted({it.name for it in rule.actions if it.kind is ActionKind.RAISE})
+        self.names = sorted(
+            {action.name for action in rule.actions if action.kind is ActionKind.RAISE}
+        )
         comparisons = [] if self.silent else [*_comparisons(node, 1)]
         compared = [path for it, _ in comparisons for side in it.arguments for path in side.paths]
         paths = [] if self.silent else [it for it in compared if it in self.paths] + self.paths
         self.peak_path = min(paths, key=lambda it: not is_sampled(it), default="")
-        self._limits = [it for it in comparisons if self.peak_path in it[0].paths]
+        self._limits = [
+            comparison for comparison in comparisons if self.peak_path in comparison[0].paths
+        ]
         self._sign = 0 if self._limits else 1
         if len(self._limits) == 1:
             limit, sign = self._limits[0]
@@ -72,7 +78,9 @@ class Condition:
         excesses = []
         for limit, sign in () if self._sign else self._limits:
             with suppress(EvaluationError, LedgerError):  # the condition did not need this part
-                sides: Any = [budget.evaluate(it, read, time_us) for it in limit.arguments]
+                sides: Any = [
+                    budget.evaluate(argument, read, time_us) for argument in limit.arguments
+                ]
                 if {*map(type, sides)} <= {int, float}:
                     excesses.append(sign * (sides[0] / 2 - sides[1] / 2))  # halves cannot overflow
         return float(max(excesses, default=(self._sign or 1) * value)), float(value)
@@ -88,5 +96,5 @@ def _comparisons(node: Node, sign: int) -> Iterator[tuple[Node, int]]:
     if node.name in _SIGNS:
         yield node, sign * _SIGNS[node.name]
     elif node.name not in ("exists", "all"):
-        for each in node.arguments:
-            yield from _comparisons(each, -sign if node.name == "!" else sign)
+        for argument in node.arguments:
+            yield from _comparisons(argument, -sign if node.name == "!" else sign)

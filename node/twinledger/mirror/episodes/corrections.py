@@ -43,20 +43,20 @@ def _periods(view: View, inputs: Inputs, from_us: int, to_us: int) -> tuple[list
     if not is_simple:
         with suppress_codes(*OLD_SAMPLES):
             return with_previous(view, inputs, from_us, to_us), True
-    return [Lookup(it, from_us, to_us + 1, False) for it in inputs.series], is_simple
+    return [Lookup(series, from_us, to_us + 1, False) for series in inputs.series], is_simple
 
 
 def with_previous(view: View, inputs: Inputs, from_us: int, to_us: int) -> list[Lookup]:
     """Returns, for each series, a period with its end and with the sample before it."""
-    earlier = nearest(view, [Lookup(it, 0, from_us, False) for it in inputs.series], -1)
+    earlier = nearest(view, [Lookup(series, 0, from_us, False) for series in inputs.series], -1)
     pairs = zip(inputs.series, earlier, strict=True)
-    return [Lookup(it, own[-1][0] if own else 0, to_us + 1, False) for it, own in pairs]
+    return [Lookup(source, own[-1][0] if own else 0, to_us + 1, False) for source, own in pairs]
 
 
 def newest(view: View, wanted: list[Lookup], count: int) -> list[Correction]:
     """Returns the last corrections in some periods, the newest first."""
     every = _listed(view, wanted, f"ORDER BY 1 DESC, 2 LIMIT {count}")
-    return sorted(every, key=lambda it: -it.height)[:count]
+    return sorted(every, key=lambda correction: -correction.height)[:count]
 
 
 def end_after(view: View, inputs: Inputs, from_us: int, to_us: int, count: int) -> int:
@@ -66,13 +66,14 @@ def end_after(view: View, inputs: Inputs, from_us: int, to_us: int, count: int) 
     """
     if to_us - from_us <= HOUR_US:
         return to_us
-    wanted = [Lookup(it, from_us + HOUR_US, to_us, False) for it in inputs.series]
+    wanted = [Lookup(series, from_us + HOUR_US, to_us, False) for series in inputs.series]
     starts = sorted(it.from_us for it in _listed(view, wanted, f"ORDER BY 2 LIMIT {count + 1}"))
     return starts[count] if len(starts) > count else to_us
 
 
 def _listed(view: View, wanted: list[Lookup], order: str) -> list[Correction]:
-    select, result = "SELECT height, min(time_us), max(time_us) + 1", []
+    select = "SELECT height, min(time_us), max(time_us) + 1"
+    result = []
     for source, from_us, to_us, *_ in wanted:
         query = f"""{select} FROM corrections WHERE twin_id = ? AND series = ?
             AND time_us >= ? AND time_us < ? AND height <= ? GROUP BY height, hour_us {order}"""
@@ -82,7 +83,7 @@ def _listed(view: View, wanted: list[Lookup], order: str) -> list[Correction]:
             table = view.lake.corrections(slots, from_us, to_us, height=view.height)
             rows += view.lake.rows_of_files(f"""{select} FROM {table} WHERE target_slot IS NOT NULL
                 GROUP BY height, time_us // {HOUR_US} {order}""")
-        result += [Correction._make((*it, source)) for it in rows]
+        result += [Correction._make((*row, source)) for row in rows]
     return result
 
 

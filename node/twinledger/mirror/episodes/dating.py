@@ -29,9 +29,12 @@ def arisen(
 
     A dead time lasts until `free_us`. `made_height` is the last correction that may have made it.
     """
-    track, view, wake_us = layer.track, table.view, None
+    track = layer.track
+    view = table.view
+    wake_us = None
     condition, since = track.inputs.condition, track.since_height
-    duration_us, is_total = condition.duration_us, alarm.kind == Kind.TOTAL
+    duration_us = condition.duration_us
+    is_total = alarm.kind == Kind.TOTAL
     is_in_order = it.height == it.last_height and not is_total
     height = it.first_height if is_in_order else it.height
     reached_us = max(it.start_us + duration_us, free_us)
@@ -61,8 +64,10 @@ def _confirmation(
     table: AlarmTable, track: Track, alarm: Alarm, it: Episode, reached_us: int
 ) -> tuple[int, int]:
     """Returns the block from which an episode was known to last until a time, and the moment."""
-    view, series = track.in_term(table.view), track.inputs.series
-    moment_us, has_one_path = min(reached_us, table.now_us), len(track.inputs.condition.paths) == 1
+    view = track.in_term(table.view)
+    series = track.inputs.series
+    moment_us = min(reached_us, table.now_us)
+    has_one_path = len(track.inputs.condition.paths) == 1
     is_whole = has_one_path and it.confirmed and alarm.kind != Kind.TOTAL
     if not series or (is_whole and it.height == it.first_height):
         return it.height if is_whole else it.first_height, moment_us
@@ -78,7 +83,7 @@ def _by_readings(view: View, track: Track, it: Episode, reached_us: int) -> tupl
     """Does the work of `_confirmation`. Returns None if the view has no confirmation."""
 
     def readings(from_us: int, to_us: int, count: int) -> list[tuple[int, int]]:
-        wanted = [Lookup(each, from_us, to_us, False) for each in track.inputs.series]
+        wanted = [Lookup(series, from_us, to_us, False) for series in track.inputs.series]
         every = (each for own in nearest(view, wanted, count) for each in own)
         return [(time_us, height) for time_us, _, value, height in every if value is not None]
 

@@ -35,13 +35,13 @@ def with_figures(
         held_us = current.held_us + max(removal.episode.counted_us - current.counted_us, 0)
         removal = removal if held_us < removal.episode.held_us else None  # its value still holds
     before = _as_read(track, removal.episode) if removal else _recorded(matching, span, current)
-    both = [it for it in (current, before) if it]
-    figures: dict[str, Any] = {it: getattr(current, it, None) for it in _FIGURES}
+    both = [episode for episode in (current, before) if episode]
+    figures: dict[str, Any] = {figure: getattr(current, figure, None) for figure in _FIGURES}
     figures |= {it: getattr(current, it, 0) for it in RETURNING}
     alarm = alarm._replace(
         from_us=span[0],
         to_us=span[1],
-        basis_us=min([span[0], *(it.basis_us for it in both)]),
+        basis_us=min([span[0], *(episode.basis_us for episode in both)]),
         holds=_holds(matching.layer, current),
         **figures,
     )
@@ -49,13 +49,14 @@ def with_figures(
         return alarm
     if _is_same(current, before):
         return corrected(alarm, 0, None)
-    ends, first = hull([it.span for it in both]), removal.height if removal else 0
+    ends = hull([episode.span for episode in both])
+    first = removal.height if removal else 0
     look = partial(_changed_height, Past(matching.table, track), span, ends, first)
     height = track.cached((span, ends, first, alarm.peak), look)
     if track.lacks_samples:
         return alarm
     # Once a reading has made the alarm return, correcting that reading does not close it.
-    alarm = alarm._replace(peak_height=max(it.peak_height for it in both))
+    alarm = alarm._replace(peak_height=max(episode.peak_height for episode in both))
     if removal and track.inputs.condition.in_total:  # further spells count once they reach it
         alarm = alarm._replace(last_height=0, peak_height=removal.episode.peak_height)
     elif removal and (it := removal.episode).moment_us > alarm.moment_us:
@@ -65,13 +66,15 @@ def with_figures(
 
 def _recorded(matching: Matching, span: tuple[int, int], current: Episode | None) -> Episode | None:
     """Returns a span's episode without corrections, up to its end or to the last of those."""
-    view, track, parts = matching.table.view, matching.track, within(matching.recorded, *span)
+    view = matching.table.view
+    track = matching.track
+    parts = within(matching.recorded, *span)
     whole = _as_read(track, lookups.summed(parts))
     if current is None or _is_same(current, whole) or track.inputs.condition.in_total:
         return whole
 
     def last_height() -> int:
-        ends = hull([it.span for it in (current, *parts)])
+        ends = hull([episode.span for episode in (current, *parts)])
         return corrections.last_height(view, track, *span) or corrections.last_height(
             view, track, *ends
         )
@@ -94,7 +97,7 @@ def _changed_height(past: Past, span: tuple[int, int], ends: tuple[int, int], fi
     So one that is harmless or was taken back is not blamed. In doubt it is a later one.
     """
     wanted = corrections.of_track(past.view, past.track, *ends)
-    heights = [it.height for it in corrections.newest(past.view, wanted, 2)]
+    heights = [correction.height for correction in corrections.newest(past.view, wanted, 2)]
     result = max(heights, default=0)
     if len(heights) > 1:
         span = (0, END_US) if past.condition.in_total else span
@@ -127,15 +130,19 @@ def worsened(table: AlarmTable, track: Track, alarm: Alarm) -> Alarm:
 def corrected_unseen(table: AlarmTable, alarm: Alarm, replaced_height: int = 0) -> Alarm:
     """Lets a replaced version's alarm return for any correction between listing and closing it."""
     height = _seen_height(table, alarm)
-    closed_height = height and max(it[1] for it in table.closings(alarm))
+    closed_height = height and max(closing[1] for closing in table.closings(alarm))
     if closed_height <= max(height, replaced_height):
         return alarm
     view = replace(table.view, height=closed_height)
     inputs = inputs_of(view, condition_of(view, alarm.rule, alarm.rule_version), alarm.twin_id)
     if not table.is_private:
-        inputs.sources = [replace(it, bound=None) for it in inputs.sources]
+        inputs.sources = [replace(source, bound=None) for source in inputs.sources]
     wanted = corrections.periods(view, inputs, alarm.from_us, alarm.reach_us)
-    unseen = [it.height for it in corrections.newest(view, wanted, 1) if it.height > height]
+    unseen = [
+        correction.height
+        for correction in corrections.newest(view, wanted, 1)
+        if correction.height > height
+    ]
     return alarm._replace(peak_height=max([alarm.peak_height, *unseen]))
 
 
@@ -166,8 +173,13 @@ def _worsened_height(past: Past, span: tuple[int, int], seen_height: int) -> int
             return height
         states[1:] = [lookups.summed(past.stored(*span, as_recorded=True))]
     seen = states.pop()
-    for it in filter(None, states):
-        if not seen or it.held_us > seen.held_us or it.to_us > seen.to_us or it.score > seen.score:
+    for state in filter(None, states):
+        if (
+            not seen
+            or state.held_us > seen.held_us
+            or state.to_us > seen.to_us
+            or state.score > seen.score
+        ):
             return height
     return 0
 

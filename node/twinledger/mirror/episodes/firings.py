@@ -38,18 +38,24 @@ def new_events(table: AlarmTable, track: Track, count: int) -> list[Firing]:
         ORDER BY version LIMIT {count}"""
     height = min(table.view.height, track.until_height or END_US)
     key = track.twin_id, track.judged_version, track.rule, height
-    events = (Firing(*it) for it in bulk.all_rows(table.view.connection, query, *key))
+    events = (Firing(*row) for row in bulk.all_rows(table.view.connection, query, *key))
     own = version_name(track.rule, track.rule_version)
     # The block that ends a version may have events of the next.
-    return [*takewhile(lambda it: it.height != track.until_height or it.author == own, events)]
+    return [
+        *takewhile(
+            lambda firing: firing.height != track.until_height or firing.author == own, events
+        )
+    ]
 
 
 def of_rows(table: AlarmTable, rows: Iterable[Alarm]) -> list[Firing]:
     """Returns the firings that some alarms have had so far."""
     query = f"""SELECT {_EVENT}, alarm_id FROM episode_firings JOIN alarms a
         USING (twin_id, version) WHERE alarm_id = ?"""
-    ids = (it.alarm_id for it in rows if it.firings)
-    return [Firing(*it) for each in ids for it in bulk.all_rows(table.store, query, each)]
+    ids = (row.alarm_id for row in rows if row.firings)
+    return [
+        Firing(*row) for identifier in ids for row in bulk.all_rows(table.store, query, identifier)
+    ]
 
 
 def span_of(track: Track, firing: Firing) -> tuple[int, int]:

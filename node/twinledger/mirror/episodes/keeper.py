@@ -72,7 +72,8 @@ class Keeper:
 
     def __init__(self, write: Write, *, is_private: bool, room: Room | None = None) -> None:
         self._write, self._is_private = write, is_private
-        self.head, self.wake_us = Head(), END_US
+        self.head = Head()
+        self.wake_us = END_US
         self.problem: LedgerError | None = None
         self.room = room
         self._roster: Roster | None = None
@@ -97,7 +98,8 @@ class Keeper:
         has_gap = view.history_from > self.head.height + 1
         if roster is None or has_gap or not self._checked.is_on_chain(view.connection):
             if not self._is_needed(view):
-                self.head, self.wake_us = Head(), END_US
+                self.head = Head()
+                self.wake_us = END_US
                 return False
             roster = self._open(view)
         step = _Step(replace(view, height=self.head.height), self.head, heard_us)
@@ -109,7 +111,7 @@ class Keeper:
             if not self._owes_turn:
                 self._take_blocks(step, roster, goal, clock_us)
             # The backlog is planned on the stored pieces, so other changes of them come first.
-            is_changing = roster.writes or any(it.track.backlog for it in step.scanned)
+            is_changing = roster.writes or any(scan.track.backlog for scan in step.scanned)
             self._owes_turn = bool(is_changing)
             if not is_changing:
                 self._work_off(step, roster)
@@ -117,9 +119,9 @@ class Keeper:
             self._write(partial(self._store, step, roster))
         self._roster, now_us = roster, step.head.time_us
         roster.note_taken(step.head.height)
-        timed = (it for it in self._timed if not it.is_sealed)
-        resting = [it.retry_us for it in roster.begun(step.head.height)]
-        self.wake_us = min([self._alarms_us, *resting, *(it.wake_us for it in timed)])
+        timed = (track for track in self._timed if not track.is_sealed)
+        resting = [track.retry_us for track in roster.begun(step.head.height)]
+        self.wake_us = min([self._alarms_us, *resting, *(track.wake_us for track in timed)])
         self.problem = self.problem if any(resting) else None
         return goal >= step.head.height and bool(
             roster.urgent
@@ -271,7 +273,8 @@ class Keeper:
         )
 
     def _store(self, step: _Step, roster: Roster, store: Connection) -> None:
-        head, is_first = step.head, not self.head.block_hash
+        head = step.head
+        is_first = not self.head.block_hash
         if not (self._is_private or head.is_on_chain(store)) or not (
             is_first or read_head(store) == self.head
         ):
@@ -289,7 +292,9 @@ class Keeper:
         troubles.note_failures(table, step.failures)
         self._settle(table, roster, step.closed, self._renew(table, step, roster))
         bulk.upsert(
-            store, episode_schema.tracks, [it.row() for it in roster.changed if it in roster]
+            store,
+            episode_schema.tracks,
+            [track.row() for track in roster.changed if track in roster],
         )
         roster.changed.clear()
         self.head = head._replace(
@@ -306,7 +311,9 @@ class Keeper:
         every = defaultdict[Track, list[scans.Scan]](list, {it: [] for it in self._raised | due})
         for scan in step.scanned:
             every[scan.track].append(scan)
-        raised, self._raised, spent_s = self._raised, set(), 0.0
+        raised = self._raised
+        self._raised = set()
+        spent_s = 0.0
         for track, own in every.items():
             periods = [_splice(table.store, it) for it in own]
             if track not in roster:
@@ -321,7 +328,8 @@ class Keeper:
             if track in due:
                 periods += track.take_unrenewed()
                 del self._unrenewed[track]
-            judged_version, began_s = track.judged_version, time.monotonic()
+            judged_version = track.judged_version
+            began_s = time.monotonic()
             track.has_events = renewals.update(table, track, periods)
             spent_s += (time.monotonic() - began_s) * track.is_corrected
             if track.has_events:

@@ -24,16 +24,16 @@ def summed(episodes: Sequence[Episode]) -> Episode | None:
     """Returns the figures of some episodes in order, as those of one."""
     if len(episodes) <= 1:
         return episodes[0] if episodes else None
-    worst = max(episodes, key=lambda it: (it.peak is not None, it.score))
+    worst = max(episodes, key=lambda episode: (episode.peak is not None, episode.score))
     figures = {name: getattr(worst, name) for name in ("peak", "peak_us", "peak_height", "score")}
     return episodes[-1]._replace(
         start_us=episodes[0].start_us,
         basis_us=episodes[0].basis_us,
         first_height=episodes[0].first_height,
-        height=max(it.height for it in episodes),
-        held_us=sum(it.held_us for it in episodes),
-        gaps=sum(it.gaps for it in episodes),
-        gap_us=sum(it.gap_us for it in episodes),
+        height=max(episode.height for episode in episodes),
+        held_us=sum(episode.held_us for episode in episodes),
+        gaps=sum(episode.gaps for episode in episodes),
+        gap_us=sum(episode.gap_us for episode in episodes),
         **figures,
     )
 
@@ -79,7 +79,7 @@ def with_heights(view: View, track: Track, it: Episode) -> Episode:
     condition = track.inputs.condition
     if it.height or condition.silent or not condition.reads_now:
         return it
-    wanted = [Lookup(each, 0, it.start_us, False) for each in track.inputs.sources]
+    wanted = [Lookup(source, 0, it.start_us, False) for source in track.inputs.sources]
     height = max((each[3] for own in nearest(view, wanted, -1) for each in own), default=0)
     return it._replace(height=height, first_height=height, last_height=height)
 
@@ -97,18 +97,21 @@ def is_refutable(view: View, track: Track, from_us: int, height: int) -> bool:
         return False
     # A fast clock can date a sample after the end of the rule that has fired on it.
     if (end_us := track.inputs.end_us) <= block_time_us(view, height) + SAMPLE_LEAD_US_MAX:
-        wanted = [Lookup(it, end_us, END_US, True) for it in track.inputs.series]
+        wanted = [Lookup(series, end_us, END_US, True) for series in track.inputs.series]
         is_ahead = True
         with suppress_codes(*OLD_SAMPLES):
             is_ahead = any(nearest(replace(view, height=height), wanted, 1))
         if is_ahead:
             return False
     # Without a model, the order of arrival decides whether the ledger divides an int as a double.
-    if "/" in condition.node.to_canonical()[::2] and not any(it.is_double for it in sources):
+    if "/" in condition.node.to_canonical()[::2] and not any(
+        source.is_double for source in sources
+    ):
         return False
     query = """SELECT 1 FROM changes WHERE twin_id = ? AND key = ? AND time_us >= ?
         AND version > 1 AND height <= ? LIMIT 1"""
-    others = (it for it in sources if not is_series(it.key))
+    others = (source for source in sources if not is_series(source.key))
     return not any(
-        all_rows(view.connection, query, it.twin_id, it.key, from_us, height) for it in others
+        all_rows(view.connection, query, other.twin_id, other.key, from_us, height)
+        for other in others
     )

@@ -56,16 +56,16 @@ def possibly_used(view: View, series: Bound | None) -> list[tuple[int, int, str]
     A carrier's mirror never had the other legs, so a total over two of its own tells nothing.
     """
     losses = _losses(view, series) if series else ()
-    return [period for it, period in losses if _may_have_used(view, it)]
+    return [period for binding, period in losses if _may_have_used(view, binding)]
 
 
 def _losses(view: View, series: Bound) -> Iterator[tuple[SeriesBinding, tuple[int, int, str]]]:
-    for position, it in enumerate(series.bindings):
+    for position, binding in enumerate(series.bindings):
         if position not in series.readable:
-            for from_us, to_us in _hidden_parts(series, it):
-                yield it, (from_us, to_us, _why_hidden(it))
-        elif to_us := _end_of_expired_us(view, it, it.from_us, it.reach_us):
-            yield it, (it.from_us, to_us, EXPIRED)
+            for from_us, to_us in _hidden_parts(series, binding):
+                yield binding, (from_us, to_us, _why_hidden(binding))
+        elif to_us := _end_of_expired_us(view, binding, binding.from_us, binding.reach_us):
+            yield binding, (binding.from_us, to_us, EXPIRED)
 
 
 def reopened_periods(series: Bound) -> tuple[Period, ...]:
@@ -110,8 +110,8 @@ def holes(view: View, series: Bound | None, head: Head) -> list[tuple[int, int]]
     """
     return [
         period[:2]
-        for it, period in (_losses(view, series) if series else ())
-        if (overhang := _lost_overhang(view, it)) and not overhang.is_unchecked(head)
+        for binding, period in (_losses(view, series) if series else ())
+        if (overhang := _lost_overhang(view, binding)) and not overhang.is_unchecked(head)
     ]
 
 
@@ -148,22 +148,23 @@ def hidden_overhangs(view: View, series: Bound) -> Iterator[tuple[int, int, str]
     if (lake := view.lake_access) is None or not lake.is_installed:
         return
     used = [period for period in possibly_used(view, series) if period[2] != EXPIRED]
-    for position, it in enumerate(series.bindings):
-        if position in series.readable or not (it.ended and it.is_held_by(lake.member)):
+    for position, binding in enumerate(series.bindings):
+        if position in series.readable or not (binding.ended and binding.is_held_by(lake.member)):
             continue
-        end_us = overhang_end_us(it)
-        is_covered = any(from_us <= it.to_us and end_us <= to_us for from_us, to_us, _ in used)
-        if not (is_covered or _is_surely_empty(view, it, series.slot(position))):
-            yield it.to_us, end_us, _why_hidden(it)
+        end_us = overhang_end_us(binding)
+        is_covered = any(from_us <= binding.to_us and end_us <= to_us for from_us, to_us, _ in used)
+        if not (is_covered or _is_surely_empty(view, binding, series.slot(position))):
+            yield binding.to_us, end_us, _why_hidden(binding)
 
 
 def _is_surely_empty(view: View, it: SeriesBinding, slot: int) -> bool:
     """Episodes outlast a lake that is repaired or made anew, so it must lack nothing there."""
-    lake, period = view.lake, (it.to_us, overhang_end_us(it))
+    lake = view.lake
+    period = (it.to_us, overhang_end_us(it))
     if lake.height < it.ended:
         return False
-    for day, each in lake.omissions(it.collection, [slot], *period):
-        if omission_gap(each, day, ALL_HOURS).kind is GapKind.MISSING:
+    for day, omission in lake.omissions(it.collection, [slot], *period):
+        if omission_gap(omission, day, ALL_HOURS).kind is GapKind.MISSING:
             return False
     samples = lake.samples([slot], *period, as_recorded=True)
     return not lake.rows(f"SELECT 1 FROM {samples} LIMIT 1")  # noqa: S608 - numbers, quoted paths
@@ -183,7 +184,8 @@ def _end_of_expired_us(view: View, it: SeriesBinding, from_us: int, to_us: int) 
     if not it.keep_days:
         return 0
     kept_from_us = first_kept_day(it.keep_days, view.visibility.time_us) * DAY_US
-    to_us, name = min(to_us, kept_from_us), it.collection
+    to_us = min(to_us, kept_from_us)
+    name = it.collection
     record = view.once(("collection", name), partial(find_collection, view.state, name))
     has_any = record and record.day_bits and max(from_us, record.first_day * DAY_US) < to_us
     return to_us if has_any else 0

@@ -42,11 +42,14 @@ class Matching:
     def __init__(
         self, table: AlarmTable, track: Track, name: str, span: tuple[int, int], new: list[Firing]
     ) -> None:
-        self.table, self.track, self._condition = table, track, track.inputs.condition
+        self.table = table
+        self.track = track
+        self._condition = track.inputs.condition
         kind = Kind.TOTAL if self._condition.in_total else Kind.EPISODE
         self.key = track.twin_id, name, track.rule, track.rule_version, kind
         self.layer = Layer(table.store, track)
-        self._past, self._search = Past(table, track), removals.Search()
+        self._past = Past(table, track)
+        self._search = removals.Search()
         self._corrected = cache(partial(claims.corrected_periods, table, track))
         self.matches: list[Match]
         self.lone: list[Firing]
@@ -54,9 +57,10 @@ class Matching:
         loaded = None
         while loaded != span:
             loaded = self._load(*span)
-            self.matches, self.lone = self._matches(*loaded), []
-            self._anchors = [it.anchor for it in self.matches]
-            spans = [loaded, *((it.start_us, it.to_us) for it in self._anchors)]
+            self.matches = self._matches(*loaded)
+            self.lone = []
+            self._anchors = [match.anchor for match in self.matches]
+            spans = [loaded, *((anchor.start_us, anchor.to_us) for anchor in self._anchors)]
             for firing in sorted([*of_rows(table, self.rows), *new]):
                 spans += self._join(firing)
             span = hull(spans)
@@ -70,21 +74,21 @@ class Matching:
     def near(self, from_us: int, to_us: int, time_us: int) -> list[Match]:
         """Returns the matches in a period that can account for an alarm at a time."""
         every = self.matches[among(self._anchors, from_us, to_us)]
-        return [it for it in every if self._is_due(it, time_us)]
+        return [match for match in every if self._is_due(match, time_us)]
 
     def survivors(self, from_us: int, to_us: int) -> list[Match]:
         """Returns what corrections have left of an alarm of which a period was a part."""
         if self._condition.in_total:
             return self.near(0, END_US, 0)
         whole = within(self._search.shortened, from_us, to_us)
-        return [it for each in whole for it in self.near(*each.span, 0)]
+        return [match for episode in whole for match in self.near(*episode.span, 0)]
 
     def stored(self, from_us: int, to_us: int) -> list[Alarm]:
         """Returns the stored alarms of any period."""
         condition = f"""twin_id = ? AND name = ? AND rule = ? AND rule_version = ? AND kind = ?
             AND to_us > ? AND from_us < ? AND state != '{AlarmState.MERGED}' ORDER BY to_us"""
         rows = self.table.select(condition, *self.key, from_us, to_us)
-        return [it for it in rows if not self.track.leaves_alone(it)]
+        return [row for row in rows if not self.track.leaves_alone(row)]
 
     def is_alarm(self, it: Episode) -> bool:
         """Returns whether an episode is an alarm, also without a firing."""
@@ -100,9 +104,9 @@ class Matching:
         """Returns the last correction that an alarm may owe its episode to, or 0."""
         it = match.anchor
         # As recorded, the same stretch must be long enough.
-        for each in (each for each in within(self.recorded, *it.span) if each.may_last):
+        for episode in (each for each in within(self.recorded, *it.span) if each.may_last):
             if (
-                min(it.to_us, each.to_us) - max(it.start_us, each.start_us)
+                min(it.to_us, episode.to_us) - max(it.start_us, episode.start_us)
                 >= self._condition.duration_us
             ):
                 return 0
@@ -112,16 +116,22 @@ class Matching:
 
     def _load(self, from_us: int, to_us: int) -> tuple[int, int]:
         """Reads the episodes and rows of a period. Returns it, widened to hold them whole."""
-        layers = [Layer(self.table.store, self.track, it) for it in self.track.layers]
+        layers = [Layer(self.table.store, self.track, layer) for layer in self.track.layers]
         period, is_total = None, self._condition.in_total
         while period != (from_us, to_us):
             period = from_us, to_us
             self.rows = self.stored(*period)
-            both = [lookups.total(it) if is_total else it.episodes(*period) for it in layers]
+            both = [
+                lookups.total(layer) if is_total else layer.episodes(*period) for layer in layers
+            ]
             if self.track.is_corrected and not is_total:
-                both[1] = [it for it in both[1] if not self._is_outlived(it, from_us)]
-            spans = [(it.start_us, it.to_us) for each in both for it in each]
-            from_us, to_us = hull([period, *spans, *((it.from_us, it.to_us) for it in self.rows)])
+                both[1] = [
+                    episode for episode in both[1] if not self._is_outlived(episode, from_us)
+                ]
+            spans = [(episode.start_us, episode.to_us) for each in both for episode in each]
+            from_us, to_us = hull(
+                [period, *spans, *((row.from_us, row.to_us) for row in self.rows)]
+            )
         self.current, self.recorded = self._held(both[0]), self._held(both[-1])
         return from_us, to_us
 
@@ -139,13 +149,13 @@ class Matching:
         )
 
     def _held(self, stretches: list[Episode]) -> list[Episode]:
-        held = (it for it in stretches if it.state == State.HELD)
-        return [lookups.with_heights(self.table.view, self.track, it) for it in held]
+        held = (stretch for stretch in stretches if stretch.state == State.HELD)
+        return [lookups.with_heights(self.table.view, self.track, episode) for episode in held]
 
     def _matches(self, from_us: int, to_us: int) -> list[Match]:
-        current = [it for it in self.current if it.may_last]
+        current = [episode for episode in self.current if episode.may_last]
         if self._condition.silent:  # buffered readings may put it wholly before the rule
-            current = [it for it in current if self.is_alarm(it)]
+            current = [episode for episode in current if self.is_alarm(episode)]
         if self.track.is_corrected:
             self._search = self._removals((from_us, to_us))
         matches = list[Match]()
@@ -156,17 +166,18 @@ class Matching:
             rest = self.current if self._condition.in_total else within(current, *it.span)
             if (rest or self._condition.silent) and not self.is_alarm(it):
                 continue  # it must take no later episode, and no silence's firing
-            current = [each for each in current if each not in rest]  # what is left of it
+            current = [episode for episode in current if episode not in rest]  # what is left of it
             if matches and matches[-1].anchor.overlaps(*it.span):  # that joins two
                 rest = [matches.pop().anchor]
-            start_us, end_us = hull([it.span, *(each.span for each in rest)])
+            start_us, end_us = hull([it.span, *(episode.span for episode in rest)])
             anchor = it._replace(start_us=start_us, end_us=None if end_us == END_US else end_us)
             matches.append(Match(anchor, removal))
-        return sorted([*matches, *map(Match, current)], key=lambda it: it.anchor.start_us)
+        return sorted([*matches, *map(Match, current)], key=lambda match: match.anchor.start_us)
 
     def _removals(self, span: tuple[int, int]) -> removals.Search:
-        track, layers = self.track, (self.current, self.recorded)
-        key = span, *(sum(it.lasted for it in each) for each in layers)
+        track = self.track
+        layers = (self.current, self.recorded)
+        key = span, *(sum(episode.lasted for episode in layer) for layer in layers)
         search = track.cached(key, partial(removals.find, self._past, span, *layers))
         track.awaited_us = max(track.awaited_us, search.awaited_us)
         return search
@@ -179,7 +190,11 @@ class Matching:
         is_waiting = self.track.lacks_samples or self.track.is_stale(*span)
         if match is None and self.track.is_corrected and not is_waiting:
             every = removals.behind(self._past, span, firing.height)
-            causes = (it.span for it in every if it.start_us <= firing.time_us or self._leads(it))
+            causes = (
+                episode.span
+                for episode in every
+                if episode.start_us <= firing.time_us or self._leads(episode)
+            )
             cause, is_sure = self.track.cached(
                 firing.version, lambda: (next(causes, None), self._past.is_complete)
             )

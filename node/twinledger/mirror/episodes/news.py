@@ -41,7 +41,8 @@ def next_height(view: View, after_height: int, goal: int) -> int:
     """Returns the last block of the next step."""
     query = """SELECT height, coalesce(samples + 5 * updates, 0) FROM blocks
         WHERE height > ? AND height <= ? ORDER BY height"""
-    goal, work = min(goal, after_height + _BLOCKS_MAX), 0
+    goal = min(goal, after_height + _BLOCKS_MAX)
+    work = 0
     for height, count in all_rows(view.connection, query, after_height, goal):
         if (work := work + count) >= READINGS_MAX:
             return int(height)
@@ -53,7 +54,7 @@ def reshaped_twins(view: View, after_height: int) -> tuple[list[str], set[str], 
 
     With them come those whose series may have new bindings, and whether samples were lost.
     """
-    kinds = ", ".join(f"'{it.value}'" for it in sorted(_RESHAPING))
+    kinds = ", ".join(f"'{event_kind.value}'" for event_kind in sorted(_RESHAPING))
     query = f"SELECT twin_id, kind FROM updates WHERE height > ? AND kind IN ({kinds})"
     rows = all_rows(view.connection, query, after_height)
     losses = EventKind.SERIES_UNSHARED, EventKind.SERIES_ERASED
@@ -79,16 +80,21 @@ class News:
 
     def __init__(self, view: View, roster: Roster, after_height: int) -> None:
         self.readings = defaultdict[Track, list[Reading]](list)
-        self.raised, self.closed = set[str](), set[str]()
-        self._view, self._roster, self._after = view, roster, after_height
+        self.raised = set[str]()
+        self.closed = set[str]()
+        self._view = view
+        self._roster = roster
+        self._after = after_height
         self._rows = partial(all_rows, view.connection)
 
     def take_public(self) -> None:
         """Reads the database."""
-        readers, heights = self._roster.readers, (self._after, self._view.height)
+        readers = self._roster.readers
+        heights = (self._after, self._view.height)
         query = """SELECT twin_id, version, kind, height, transaction_index FROM updates
             WHERE height > ? AND height <= ? ORDER BY height, transaction_index, operation_index"""
-        transactions, versions = dict[tuple[int, int], None](), dict[str, int]()
+        transactions = dict[tuple[int, int], None]()
+        versions = dict[str, int]()
         for twin_id, version, kind, height, index in self._rows(query, *heights):
             if kind == EventKind.ALARM_CLOSED:
                 self.closed.add(twin_id)
@@ -125,7 +131,7 @@ class News:
                 for source, track in keys.get(SERIES_PREFIX + batch.series, {}).items():
                     pairs = zip(batch.times_us, batch.values, strict=True)
                     self.readings[track] += [
-                        source.reading(*it, height, event.version) for it in pairs
+                        source.reading(*pair, height, event.version) for pair in pairs
                     ]
 
     def _take_changes(self, twin_id: str, version: int) -> None:
@@ -134,24 +140,26 @@ class News:
             query = f"{CHANGES} AND version >= ? ORDER BY version"
             if is_series(key) or not (rows := self._rows(query, *of_key)):
                 continue
-            first_us = min(it[0] for it in rows)
+            first_us = min(row[0] for row in rows)
             query = f"{CHANGES} AND version < ? AND time_us < ? LIMIT 1"
             is_first = not self._rows(query, *of_key, first_us)
             for source, track in readers.items():
-                self.readings[track] += [reading_of(source, it) for it in rows]
+                self.readings[track] += [reading_of(source, row) for row in rows]
                 if is_first:  # imported history gets it too
                     self._roster.outdate(track, 0, track.inputs.created_us + 1, source.column)
 
     def take_private(self, after_version: int) -> None:
         """Reads the lake, which had a version at the last step."""
-        lake, readers, height = self._view.lake, self._roster.private, self._view.height
+        lake = self._view.lake
+        readers = self._roster.private
+        height = self._view.height
         days = lake.irregular_days(after_version, range(self._after + 1, height + 1))
         first_height = min(lake.arrivals(after_version) if days else (), default=height)
         for collection, day in days:
             period = day * DAY_US, (day + 1) * DAY_US
             for source, track in (it for each in readers.values() for it in each.items()):
                 if source.bound and any(
-                    it.collection == collection for it in source.bound.bindings
+                    binding.collection == collection for binding in source.bound.bindings
                 ):
                     self._roster.note_late_block(track, first_height)
                     self._roster.outdate(track, *period, source.column)

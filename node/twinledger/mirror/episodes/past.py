@@ -53,7 +53,9 @@ class Past:
 
     def __init__(self, table: AlarmTable, track: Track) -> None:
         self.is_complete = self.lists_all = True
-        self.table, self.track, self.view = table, track, track.in_term(table.view)
+        self.table = table
+        self.track = track
+        self.view = track.in_term(table.view)
         self.condition = track.inputs.condition
         self._readings = READINGS_MAX
         self._scans: dict[tuple[int, ...], list[Episode]] = {}
@@ -76,15 +78,20 @@ class Past:
         if len(every) > CORRECTIONS_MAX:
             self.is_complete = self.lists_all = False
             return []
-        wanted = [Lookup(it.source, it.to_us, END_US, False) for it in every]
+        wanted = [
+            Lookup(correction.source, correction.to_us, END_US, False) for correction in every
+        ]
         later = nearest(self.view, wanted, _NEAREST)
         ends = (next((it[0] + 1 for it in own if it[2] is not None), END_US) for own in later)
-        return [it._replace(to_us=end_us) for it, end_us in zip(every, ends, strict=True)]
+        return [
+            correction._replace(to_us=end_us)
+            for correction, end_us in zip(every, ends, strict=True)
+        ]
 
     def stored(self, from_us: int, to_us: int, *, as_recorded: bool = False) -> list[Episode]:
         """Returns the episodes of a period, with all corrections or with none."""
         every = Layer(self.table.store, self.track, as_recorded).episodes(from_us, to_us)
-        return [it for it in every if it.state == State.HELD]
+        return [episode for episode in every if episode.state == State.HELD]
 
     def undo(self, from_us: int, to_us: int, after: int = 0) -> Iterator[tuple[int, list[Episode]]]:
         """Yields each block that corrected a period, newest first, with the episodes before it.
@@ -93,30 +100,39 @@ class Past:
         """
         held = self.stored(from_us, to_us)
         near = self.stored(from_us, to_us, as_recorded=True) if from_us else []
-        every = self.corrections(*hull([(from_us, to_us), *(it.span for it in near)]))
-        own = (it for it in every if it.from_us <= to_us and from_us < it.to_us)
+        every = self.corrections(*hull([(from_us, to_us), *(episode.span for episode in near)]))
+        own = (
+            correction
+            for correction in every
+            if correction.from_us <= to_us and from_us < correction.to_us
+        )
         for height, of_block in groupby(own, attrgetter("height")):
             if height <= after:
                 return
             for each in of_block:
-                held = self._undone(held, each, [it for it in every if it.height < height])
+                held = self._undone(
+                    held, each, [correction for correction in every if correction.height < height]
+                )
             yield height, within(held, from_us, to_us)
 
     def _undone(
         self, held: list[Episode], it: Correction, earlier: list[Correction]
     ) -> list[Episode]:
         old = within(held, it.from_us - 1, it.to_us)
-        span = hull([(it.from_us, it.to_us), *(each.span for each in old)])
+        span = hull([(it.from_us, it.to_us), *(episode.span for episode in old)])
         new = self.stored(span[0] - 1, span[1], as_recorded=True)
-        from_us, to_us = hull([span, *(each.span for each in new)])
+        from_us, to_us = hull([span, *(episode.span for episode in new)])
         # Hours that only touch change nothing for each other, unless an episode lies across them.
         slack_us = 1 if old or new or self.condition.reads_before else -1
         if any(
-            each.from_us < to_us + slack_us and from_us - slack_us < each.to_us for each in earlier
+            correction.from_us < to_us + slack_us and from_us - slack_us < correction.to_us
+            for correction in earlier
         ):
             scanned = self.before(it.height, *span)
             new = scanned if self.is_complete else new
-        rest = (each for each in held if each not in old and not within(new, *each.span))
+        rest = (
+            episode for episode in held if episode not in old and not within(new, *episode.span)
+        )
         return sorted([*rest, *new], key=attrgetter("start_us"))
 
     def before(
@@ -127,8 +143,11 @@ class Past:
         None goes on beyond `until_us`.
         """
         every = self.stretches(self.view, height, from_us, to_us, until_us)
-        held = (it for it in every if it.state == State.HELD)
-        return [it._replace(reason=CUT) if it.end_us == until_us else it for it in held]
+        held = (episode for episode in every if episode.state == State.HELD)
+        return [
+            episode._replace(reason=CUT) if episode.end_us == until_us else episode
+            for episode in held
+        ]
 
     def stretches(
         self, view: View, height: int, from_us: int, to_us: int, until_us: int
@@ -136,12 +155,14 @@ class Past:
         """Returns the same by the readings of a view, with the stretches that were not checked."""
         margin_us = self.condition.duration_us * (not self.condition.in_total) + MINUTE_US
         while True:
-            first_us, last_us = max(from_us - margin_us, 0), to_us + margin_us
+            first_us = max(from_us - margin_us, 0)
+            last_us = to_us + margin_us
             last_us = min(last_us if last_us < self.table.now_us else END_US, until_us)
             every = within(self._scan(view, first_us, last_us, height), from_us - 1, to_us)
-            known = (it for it in every if it.state != State.UNKNOWN)
+            known = (episode for episode in every if episode.state != State.UNKNOWN)
             if not any(
-                0 < it.start_us <= first_us or it.to_us == last_us < until_us for it in known
+                0 < episode.start_us <= first_us or episode.to_us == last_us < until_us
+                for episode in known
             ):
                 return every
             margin_us *= _WIDENING
@@ -174,11 +195,13 @@ class Past:
             count = max(self._readings // len(inputs.series), 1)
             ((own, end_us),) = readings.load(view, [request], count)
             self._readings -= len(own)
-            scanner = Scanner(self.condition, (it.column for it in inputs.sources if it.bound))
+            scanner = Scanner(
+                self.condition, (source.column for source in inputs.sources if source.bound)
+            )
             pieces, end_us = scanner.scan(own, from_us, end_us, self.table.now_us, WORK_MAX)
             if end_us == to_us:
                 every = episodes_of(self.condition, [*earlier, *pieces])
-                self._scans[key] = [lookups.with_heights(view, track, it) for it in every]
+                self._scans[key] = [lookups.with_heights(view, track, episode) for episode in every]
                 return self._scans[key]
         self.is_complete = False
         return []
@@ -189,7 +212,9 @@ class Past:
         The last value holds only for as long as an alarm needs. Readings that come after the
         correction with later times are then no part of what it has removed.
         """
-        condition, inputs, last = self.condition, self.track.inputs, self._last(height)
+        condition = self.condition
+        inputs = self.track.inputs
+        last = self._last(height)
         end_us = max(self._held_until_us(height, *it) for it in [(0, 0), *last])
         # The first value of a property applies to imported history too.
         last = [it for it in last if it != (inputs.created_us, inputs.created_height)]
@@ -215,7 +240,7 @@ class Past:
         """Returns whether one of some blocks has a reading within an episode. In doubt it has."""
         if it.height < heights.stop or it.heard_height in heights:
             return it.height >= heights.start
-        wanted = [Lookup(each, *it.span, True) for each in self.track.inputs.sources]
+        wanted = [Lookup(source, *it.span, True) for source in self.track.inputs.sources]
         count = READINGS_MAX if heights.start else 1
         every = nearest(replace(self.view, height=heights.stop - 1), wanted, count)
         return any(len(own) >= count or any(each[3] in heights for each in own) for own in every)
@@ -232,6 +257,6 @@ class Past:
 
     def _nearest(self, height: int, from_us: int, to_us: int, count: int) -> list[tuple[int, int]]:
         """Returns the times and blocks of some readings from before a block."""
-        wanted = [Lookup(it, from_us, to_us, False) for it in self.track.inputs.sources]
+        wanted = [Lookup(source, from_us, to_us, False) for source in self.track.inputs.sources]
         every = nearest(replace(self.view, height=height - 1), wanted, count)
         return [(it[0], it[3]) for own in every for it in own]

@@ -96,7 +96,10 @@ class Piece:
     def note_peak(self, score: float, peak: float, time_us: int | None, height: int) -> None:
         """Adds a later value."""
         if self.peak is None or score > self.score:
-            self.score, self.peak, self.peak_us, self.peak_height = score, peak, time_us, height
+            self.score = score
+            self.peak = peak
+            self.peak_us = time_us
+            self.peak_height = height
 
     def is_continued_by(self, later: "Piece") -> bool:
         """Returns whether the next piece belongs to the same episode."""
@@ -121,7 +124,9 @@ class Piece:
         self.gap_us += later.gap_us
 
 
-FIELDS: Final[Callable[[Piece], tuple[Any, ...]]] = attrgetter(*(it.name for it in fields(Piece)))
+FIELDS: Final[Callable[[Piece], tuple[Any, ...]]] = attrgetter(
+    *(field.name for field in fields(Piece))
+)
 
 
 class Episode(NamedTuple):
@@ -177,7 +182,8 @@ class Episode(NamedTuple):
 
     def up_to_last_reading(self) -> "Episode":
         """Returns it without the time from its last reading until it was cut off."""
-        it, tail_us = self, self.counted_us - self.moment_us
+        it = self
+        tail_us = self.counted_us - self.moment_us
         if it.gaps and GAP_US < tail_us <= it.gap_us:
             it = it._replace(gaps=it.gaps - 1, gap_us=it.gap_us - tail_us)
         return it._replace(held_us=it.held_us - tail_us, counted_us=it.moment_us)
@@ -200,43 +206,48 @@ def within(episodes: list[Episode], from_us: int, to_us: int) -> list[Episode]:
 
 def hull(periods: Sequence[tuple[int, int]]) -> tuple[int, int]:
     """Returns the shortest period that has some others."""
-    return min(periods)[0], max(it[1] for it in periods)
+    return min(periods)[0], max(period[1] for period in periods)
 
 
 def joined(pieces: Iterable[Piece]) -> list[Piece]:
     """Returns one piece for each stretch, given pieces in order."""
     result: list[Piece] = []
-    for each in pieces:
-        if result and result[-1].is_continued_by(each):
-            result[-1].extend(each)
+    for piece in pieces:
+        if result and result[-1].is_continued_by(piece):
+            result[-1].extend(piece)
         else:
-            result.append(each.copy())
+            result.append(piece.copy())
     return result
 
 
 def episodes_of(condition: Condition, pieces: Iterable[Piece]) -> Iterator[Episode]:
     """Yields the episodes of pieces in order, and the stretches that were not checked."""
     armed = None
-    for each in joined(pieces):
-        if each.state == State.ARMED:
-            armed = each
+    for piece in joined(pieces):
+        if piece.state == State.ARMED:
+            armed = piece
             continue
-        if armed and armed.end_us == each.start_us and each.state == State.HELD:
-            each.moment_us = max(each.moment_us, each.start_us)
-            each.start_us = max(armed.start_us, each.start_us - condition.duration_us)
-        yield _episode(condition, each)
+        if armed and armed.end_us == piece.start_us and piece.state == State.HELD:
+            piece.moment_us = max(piece.moment_us, piece.start_us)
+            piece.start_us = max(armed.start_us, piece.start_us - condition.duration_us)
+        yield _episode(condition, piece)
 
 
 def _episode(condition: Condition, it: Piece) -> Episode:
     end_us = None if it.end_us == END_US else it.end_us
     moment_us = max(it.start_us, it.last_us if condition.has_samples else it.moment_us)
     counted_us = moment_us if end_us is None else end_us
-    held_us, last_us = counted_us - it.start_us, max(it.start_us, it.last_us)
-    gaps, gap_us, confirmed = 0, 0, it.state == State.HELD
+    held_us = counted_us - it.start_us
+    last_us = max(it.start_us, it.last_us)
+    gaps = 0
+    gap_us = 0
+    confirmed = it.state == State.HELD
     if condition.has_samples and confirmed:
-        head_us, tail_us = it.first_us - it.start_us, counted_us - last_us
+        head_us = it.first_us - it.start_us
+        tail_us = counted_us - last_us
         ends = [head_us] * (head_us > GAP_US) + [tail_us] * (it.is_dropped or tail_us > GAP_US)
-        gaps, gap_us = it.gaps + len(ends), it.gap_us + sum(ends)
+        gaps = it.gaps + len(ends)
+        gap_us = it.gap_us + sum(ends)
         confirmed = last_us - it.start_us >= (1 if condition.in_total else condition.duration_us)
     return Episode(
         *(it.start_us, end_us, held_us, counted_us, it.peak, it.peak_us, gaps, gap_us, confirmed),

@@ -75,17 +75,26 @@ def load(view: View, requests: Sequence[Request], count: int) -> list[tuple[list
 
     That end is earlier if a source has more than about `count` readings.
     """
-    lookups = [Lookup(source, *it[1:]) for it in requests for source in it.inputs.sources]
-    earlier = iter(nearest(view, [it._replace(from_us=0, to_us=it[1]) for it in lookups], -2))
-    within, missing, result = iter(nearest(view, lookups, count + 1)), _missing(view, lookups), []
+    lookups = [
+        Lookup(source, *request[1:]) for request in requests for source in request.inputs.sources
+    ]
+    earlier = iter(
+        nearest(view, [lookup._replace(from_us=0, to_us=lookup[1]) for lookup in lookups], -2)
+    )
+    within = iter(nearest(view, lookups, count + 1))
+    missing = _missing(view, lookups)
+    result = []
     for inputs, _, wanted_us, *_ in requests:
-        readings, to_us = [*_marks(view, inputs, missing)], wanted_us
+        readings = [*_marks(view, inputs, missing)]
+        to_us = wanted_us
         for source in inputs.sources:
             rows = next(within)
             if len(rows) > count:
                 to_us = min(to_us, rows[count][0] + 1)
             readings += _countable(source, next(earlier) + rows)
-        result.append((sorted((it for it in readings if it[0] < to_us), key=_TIME), to_us))
+        result.append(
+            (sorted((reading for reading in readings if reading[0] < to_us), key=_TIME), to_us)
+        )
     return result
 
 
@@ -109,7 +118,7 @@ def _marks(view: View, inputs: Inputs, missing: dict[str, list[Period]]) -> Iter
     yield inputs.end_us, LIFE, False, 0
     doubts = [(0, inputs.doubt_us, inputs.doubt)] if inputs.doubt else []
     for source in inputs.sources:
-        doubts += [(*it, "samples are missing") for it in missing.get(source.twin_id, ())]
+        doubts += [(*period, "samples are missing") for period in missing.get(source.twin_id, ())]
         for from_us, _, reason in source.lost:
             yield from_us, source.column, Unreadable(State.UNKNOWN, reason), 0
         for from_us, _ in source.reopened:  # or the time of the erased samples would be a silence
@@ -118,8 +127,13 @@ def _marks(view: View, inputs: Inputs, missing: dict[str, list[Period]]) -> Iter
             yield from _first_value(view, inputs, source)
         elif inputs.doubt == PRUNED and source.key in inputs.condition.paths:
             yield -1, source.column, Unreadable(State.UNKNOWN, PRUNED), 0
-    for time_us in {end_us for it in doubts for end_us in it[:2]}:
-        yield time_us, DOUBT, next((it[2] for it in doubts if it[0] <= time_us < it[1]), ""), 0
+    for time_us in {end_us for doubt in doubts for end_us in doubt[:2]}:
+        yield (
+            time_us,
+            DOUBT,
+            next((doubt[2] for doubt in doubts if doubt[0] <= time_us < doubt[1]), ""),
+            0,
+        )
 
 
 def _first_value(view: View, inputs: Inputs, source: Source) -> Iterator[Reading]:
@@ -134,8 +148,10 @@ def _first_value(view: View, inputs: Inputs, source: Source) -> Iterator[Reading
 def _missing(view: View, lookups: Sequence[Lookup]) -> dict[str, list[Period]]:
     """Returns, by twin, the periods whose private samples have not arrived."""
     result = defaultdict[str, list[Period]](list)
-    if series := {it.source.bound for it in lookups if it.source.bound}:
-        period = Period(min(it.from_us for it in lookups), max(it.to_us for it in lookups))
+    if series := {lookup.source.bound for lookup in lookups if lookup.source.bound}:
+        period = Period(
+            min(lookup.from_us for lookup in lookups), max(lookup.to_us for lookup in lookups)
+        )
         for gap, twin_ids in gaps.of_fleet(view, series, period).items():
             for twin_id in twin_ids if gap.kind is GapKind.MISSING else ():
                 result[twin_id].append(Period(gap.from_us, gap.to_us))
@@ -197,7 +213,8 @@ def has_later(view: View, series: Source, period: tuple[int, int], height: int) 
 
 def _public(view: View, lookup: Lookup, count: int) -> list[Any]:
     source, from_us, to_us = lookup[:3]
-    query, key = CHANGES, [source.twin_id, source.key, view.height]
+    query = CHANGES
+    key = [source.twin_id, source.key, view.height]
     if is_series(source.key):
         name = source.key.removeprefix(SERIES_PREFIX)
         if not (known := all_rows(view.connection, _SERIES_ID, source.twin_id, name)):
@@ -228,9 +245,11 @@ def _public(view: View, lookup: Lookup, count: int) -> list[Any]:
 
 def _samples(view: View, lookup: Lookup, name: str, count: int) -> str:
     """Returns the query for a series' samples up to a height."""
-    take, period = Take.FIRST if count > 0 else Take.LAST, (lookup.from_us, lookup.to_us)
+    take = Take.FIRST if count > 0 else Take.LAST
+    period = (lookup.from_us, lookup.to_us)
     need = Need(lookup.source.twin_id, period, take, abs(count), name, height=view.height)
-    table, height = table_for(view, [need]).name, lookup.last_correction(view)
+    table = table_for(view, [need]).name
+    height = lookup.last_correction(view)
     if sample_values.corrected_height(view) > height:
         value = ", ".join(
             f"CASE WHEN r.series_id IS NULL THEN s.{it} ELSE r.{it} END AS {it}"
@@ -251,7 +270,8 @@ def _private(
     lake, reach_us = view.lake, _FIRST_REACH_US
     series, starts, ends = zip(*wanted.values(), strict=True)
     days = lake.days(slots_of(series), min(starts), max(ends))
-    first_us, last_us = days.start * DAY_US, days.stop * DAY_US
+    first_us = days.start * DAY_US
+    last_us = days.stop * DAY_US
     periods = {at: (max(it[1], first_us), min(it[2], last_us)) for at, it in wanted.items()}
     while periods and days:
         near = {

@@ -51,17 +51,19 @@ def find(
     past: Past, span: tuple[int, int], current: list[Episode], recorded: list[Episode]
 ) -> Search:
     """Searches a period, given its episodes. In doubt, each long recorded one counts."""
-    taken, result, is_total = [it for it in current if it.lasted], Search(), past.condition.in_total
+    taken = [episode for episode in current if episode.lasted]
+    result = Search()
+    is_total = past.condition.in_total
     if (taken and is_total) or _covers(taken, *span):
         return result
     with past.reading():
         result = _total(past) if is_total else _episodes(past, span, taken, recorded)
         if result.removals:
-            result.awaited_us = past.horizon_us(max(it.height for it in result.removals))
+            result.awaited_us = past.horizon_us(max(removal.height for removal in result.removals))
     if past.track.lacks_samples:
         return Search(is_complete=False)
     if not (past.lists_all if is_total else past.is_complete):
-        rest = (Removal(it, past.view.height + 1) for it in recorded if it.lasted)
+        rest = (Removal(episode, past.view.height + 1) for episode in recorded if episode.lasted)
         result.removals = _apart(taken, [*result.removals, *rest])
     result.is_complete = past.is_complete
     return result
@@ -71,15 +73,18 @@ def behind(past: Past, span: tuple[int, int], height: int) -> Iterator[Episode]:
     """Yields the episodes in a firing's period, before each correction since its block."""
     with past.reading():
         for _, held in past.undo(*span, after=height - 1):
-            yield from (it for it in held if it.may_last)
+            yield from (episode for episode in held if episode.may_last)
 
 
 def _total(past: Past) -> Search:
     """The removal has the last block before which it was reached, and its longest figures."""
-    duration_us, candidates = past.condition.duration_us, []
+    duration_us = past.condition.duration_us
+    candidates = []
     for height, held in past.undo(0, END_US):
         latest_us = block_time_us(past.view, height) + SAMPLE_LEAD_US_MAX
-        at_most_us = sum(max(min(it.to_us, latest_us) - it.start_us, 0) for it in held)
+        at_most_us = sum(
+            max(min(episode.to_us, latest_us) - episode.start_us, 0) for episode in held
+        )
         if at_most_us >= duration_us:
             candidates.append((at_most_us, height, held))
     totals = ((height, _total_before(past, height, held)) for _, height, held in candidates)
@@ -96,7 +101,7 @@ def _total(past: Past) -> Search:
 
 def _total_before(past: Past, height: int, held: list[Episode]) -> Episode | None:
     """Returns the sum of some episodes, if enough of them was known before a block."""
-    if sum(max(past.known_us(it, height), 0) for it in held) < past.condition.duration_us:
+    if sum(max(past.known_us(episode, height), 0) for episode in held) < past.condition.duration_us:
         return None
     *rest, last = within(held, 0, horizon_us := past.horizon_us(height))
     total = lookups.summed([*rest, past.ended(last, horizon_us, height)]) or last
@@ -106,43 +111,52 @@ def _total_before(past: Past, height: int, held: list[Episode]) -> Episode | Non
 def _episodes(
     past: Past, span: tuple[int, int], taken: list[Episode], recorded: list[Episode]
 ) -> Search:
-    duration_us, first = past.condition.duration_us, list[Removal]()
+    duration_us = past.condition.duration_us
+    first = list[Removal]()
     every = past.corrections(max(span[0] - duration_us, 0), span[1] + duration_us)
-    for it in (it for it in recorded if it.may_last and not _covers(taken, *it.span)):
-        own = (each.height for each in every if it.overlaps(each.from_us - 1, each.to_us))
-        if (height := min(own, default=0)) and past.known_us(it, height) >= duration_us:
-            first.append(Removal(past.ended(it, past.horizon_us(height)), height))
-    in_term = [it for it in first if it.height >= past.track.first_height]
+    for episode in (it for it in recorded if it.may_last and not _covers(taken, *it.span)):
+        own = (each.height for each in every if episode.overlaps(each.from_us - 1, each.to_us))
+        if (height := min(own, default=0)) and past.known_us(episode, height) >= duration_us:
+            first.append(Removal(past.ended(episode, past.horizon_us(height)), height))
+    in_term = [removal for removal in first if removal.height >= past.track.first_height]
     remaining = [it for it, _ in first if within(taken, *it.span)]
     shortened = [it for it, _ in in_term if it in remaining]
-    gone, longer, between = [it for it, _ in in_term if it not in shortened], [], []
-    for each in (it for it in every if it.from_us <= span[1] and span[0] < it.to_us):
-        reach = each.from_us, each.to_us - 1
+    gone = [it for it, _ in in_term if it not in shortened]
+    longer = []
+    between = []
+    for correction in (it for it in every if it.from_us <= span[1] and span[0] < it.to_us):
+        reach = correction.from_us, correction.to_us - 1
         if _covers(taken, *reach) or _covers(gone, *reach) or not past.is_complete:
             continue
-        if not _may_remove(past, each, every, _covers(shortened, reach[0], reach[0] + 1)):
+        if not _may_remove(past, correction, every, _covers(shortened, reach[0], reach[0] + 1)):
             continue
-        horizon_us = past.horizon_us(each.height)
-        for it in past.before(*each[:3], horizon_us):
-            if _covers(gone, *it.span) or past.known_us(it, each.height) < duration_us:
+        horizon_us = past.horizon_us(correction.height)
+        for episode in past.before(*correction[:3], horizon_us):
+            if (
+                _covers(gone, *episode.span)
+                or past.known_us(episode, correction.height) < duration_us
+            ):
                 continue
-            between.append(Removal(it, each.height))
-            if _covers(recorded, *it.span):
-                original = past.ended(within(recorded, *it.span)[0], horizon_us)
-                longer.append(Removal(original, each.height))
-    between.sort(key=lambda it: -it.episode.held_us)
+            between.append(Removal(episode, correction.height))
+            if _covers(recorded, *episode.span):
+                original = past.ended(within(recorded, *episode.span)[0], horizon_us)
+                longer.append(Removal(original, correction.height))
+    between.sort(key=lambda removal: -removal.episode.held_us)
     return Search(_apart(taken, [*longer, *in_term, *between, *first]), remaining)
 
 
 def _may_remove(past: Past, it: Correction, every: list[Correction], is_in_shortened: bool) -> bool:
     """Returns whether a correction may have removed an alarm which earlier ones had shaped."""
-    earlier, duration_us = (
-        [each for each in every if each.height < it.height],
-        past.condition.duration_us,
-    )
+    earlier = [correction for correction in every if correction.height < it.height]
+    duration_us = past.condition.duration_us
     # What it leaves of that alarm is too short, so one of those lies within the duration.
-    from_us, to_us = it.from_us - duration_us, it.to_us + duration_us
-    near = [each.height for each in earlier if each.from_us < to_us and from_us < each.to_us]
+    from_us = it.from_us - duration_us
+    to_us = it.to_us + duration_us
+    near = [
+        correction.height
+        for correction in earlier
+        if correction.from_us < to_us and from_us < correction.to_us
+    ]
     if not (is_in_shortened and earlier):
         return bool(near)
     return not near or block_time_us(past.view, max(near)) + _RUN_US <= block_time_us(
@@ -153,12 +167,12 @@ def _may_remove(past: Past, it: Correction, every: list[Correction], is_in_short
 def _apart(taken: list[Episode], candidates: Iterable[Removal]) -> list[Removal]:
     """Returns those that overlap no alarm and no earlier candidate."""
     result = []
-    for each in candidates:
-        if not within(taken, *each.episode.span):
-            result.append(each)
-            taken = sorted([*taken, each.episode], key=attrgetter("start_us"))
-    return sorted(result, key=lambda it: it.episode.start_us)
+    for candidate in candidates:
+        if not within(taken, *candidate.episode.span):
+            result.append(candidate)
+            taken = sorted([*taken, candidate.episode], key=attrgetter("start_us"))
+    return sorted(result, key=lambda removal: removal.episode.start_us)
 
 
 def _covers(episodes: list[Episode], from_us: int, to_us: int) -> bool:
-    return any(to_us <= it.to_us for it in within(episodes, from_us, from_us + 1))
+    return any(to_us <= episode.to_us for episode in within(episodes, from_us, from_us + 1))

@@ -70,8 +70,10 @@ class _DeadTimes:
 def update(table: AlarmTable, track: Track, periods: list[tuple[int, int]]) -> bool:
     """Renews the alarms of some periods and of new events. Returns whether more events wait."""
     count = min(EVENTS_MAX, _CORRECTED_EVENTS_MAX) if track.is_corrected else EVENTS_MAX
-    condition, events = track.inputs.condition, new_events(table, track, count)
-    own, others = defaultdict[str, list[Firing]](list), []
+    condition = track.inputs.condition
+    events = new_events(table, track, count)
+    own = defaultdict[str, list[Firing]](list)
+    others = []
     for event in events:
         is_own = event.author == version_name(track.rule, track.rule_version)
         if is_own and event.name in condition.names:
@@ -91,7 +93,8 @@ def update(table: AlarmTable, track: Track, periods: list[tuple[int, int]]) -> b
     for name in condition.names:
         spans = [(span_of(track, event), event) for event in own[name]]
         # An episode may take a firing from the one before it, and hold back the next.
-        earlier_us, later_us = condition.duration_us + 1, condition.rule.dead_time_us
+        earlier_us = condition.duration_us + 1
+        later_us = condition.rule.dead_time_us
         wanted = [(max(start - earlier_us, 0), end + later_us) for start, end in periods]
         wanted += [span for span, _ in spans]
         for from_us, to_us in [(0, END_US)] if condition.in_total else _united(wanted):
@@ -104,7 +107,8 @@ def update(table: AlarmTable, track: Track, periods: list[tuple[int, int]]) -> b
 def apply_closings(table: AlarmTable, twin_id: str, tracks: Mapping[str, Track]) -> None:
     """Closes a twin's alarms, but none that corrections have worsened since it was listed."""
     states = AlarmState.OPEN, AlarmState.UNFOUNDED
-    rows, result = table.select("state IN (?, ?) AND twin_id = ?", *states, twin_id), []
+    rows = table.select("state IN (?, ?) AND twin_id = ?", *states, twin_id)
+    result = []
     for row in rows:
         track = tracks.get(row.rule)
         if row.kind not in (Kind.EPISODE, Kind.TOTAL) or row.state != AlarmState.OPEN:
@@ -128,11 +132,9 @@ def _united(periods: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
 
 
 def _renew(matching: Matching) -> None:
-    table, matches, rest = (
-        matching.table,
-        matching.matches,
-        {row.alarm_id: row for row in matching.rows},
-    )
+    table = matching.table
+    matches = matching.matches
+    rest = {row.alarm_id: row for row in matching.rows}
     result = list[tuple[Alarm, list[Firing]]]()
     for match in matches:
         match.rows += [
@@ -193,7 +195,9 @@ def _new(matching: Matching, *cause: object) -> Alarm:
 
 
 def _alarm(matching: Matching, match: Match, free_us: int) -> Alarm | None:
-    track, anchor, firings = matching.track, match.anchor, match.firings
+    track = matching.track
+    anchor = match.anchor
+    firings = match.firings
     known = [row for row in match.rows if row.state != AlarmState.PENDING]
     # A part of an episode could look newer than a closing, or an earlier term's alarm of the whole.
     is_part = track.is_stale(anchor.start_us - 1, anchor.to_us + 1) and (

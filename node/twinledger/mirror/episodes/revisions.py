@@ -41,7 +41,7 @@ def erase(
         track.outdate(start_us, end_us or END_US)
     track.prefixes.clear()
     gone = _erase_alarms(store, key | {"rule_version": track.rule_version}, [(from_us, to_us)])
-    return [it for it in gone if is_overhang or _has_rest(it, [(from_us, to_us)])]
+    return [alarm for alarm in gone if is_overhang or _has_rest(alarm, [(from_us, to_us)])]
 
 
 def erase_former(view: View, head: Head, store: Connection) -> list[Alarm]:
@@ -69,9 +69,9 @@ def erase_former(view: View, head: Head, store: Connection) -> list[Alarm]:
         for source in inputs.sources:
             if lost := [it[:2] for it in possibly_used(view, source.bound)]:
                 gone = _erase_alarms(store, key, lost, holes=holes(view, source.bound, head))
-                doubtful += (it for it in gone if _has_rest(it, lost))
-            for it in (it for it in source.overhangs if it.is_unchecked(head)):
-                doubtful += _erase_alarms(store, key, [it[:2]], it.height or END_US)
+                doubtful += (alarm for alarm in gone if _has_rest(alarm, lost))
+            for overhang in (it for it in source.overhangs if it.is_unchecked(head)):
+                doubtful += _erase_alarms(store, key, [overhang[:2]], overhang.height or END_US)
     return doubtful
 
 
@@ -112,13 +112,14 @@ def _erase_alarms(
     holes: Sequence[tuple[int, int]] = (),
 ) -> list[Alarm]:
     """Returns what it deletes. It leaves those that were raised after a block."""
-    alarms, end_us = episode_schema.alarms, max(it[1] for it in periods)
+    alarms = episode_schema.alarms
+    end_us = max(period[1] for period in periods)
     query = (
         select(alarms).filter_by(**key).where(alarms.c.basis_us < end_us, alarms.c.height <= height)
     )
     rows = map(Alarm._make, store.execute(query))
-    gone = [it for it in rows if any(it.rests_on(*each, holes) for each in periods)]
-    bulk.delete(store, alarms, [(it.alarm_id,) for it in gone])
+    gone = [row for row in rows if any(row.rests_on(*period, holes) for period in periods)]
+    bulk.delete(store, alarms, [(alarm.alarm_id,) for alarm in gone])
     return gone
 
 

@@ -42,7 +42,8 @@ class Room:
         self, view: View, reading: Callable[[View], AbstractContextManager[Connection]]
     ) -> None:
         """Shares the file's size among the owners of its twins, unless it has just done that."""
-        now_us, began_s = view.visibility.time_us, time.monotonic()
+        now_us = view.visibility.time_us
+        began_s = time.monotonic()
         if now_us < self._due_us:
             return
         with reading(view) as store:

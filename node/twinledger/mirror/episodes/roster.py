@@ -61,19 +61,22 @@ class Roster:
         self.readers = defaultdict[str, dict[str, dict[Source, Track]]](dict)
         self.private: dict[int, dict[Source, Track]] = {}
         self.unchecked: dict[str, None] = {}
-        self.urgent, self.crowded, self._count = {*self.tracks}, set[str](), len(rows)
+        self.urgent = {*self.tracks}
+        self.crowded = set[str]()
+        self._count = len(rows)
         self.ending: set[Track] = set()
         self.changed: set[Track] = set()
         self.busy: dict[Track, None] = {}
         self.writes: list[Callable[[Connection], object]] = []
-        self._acceptances, self._day = terms.Acceptances(), 0
+        self._acceptances = terms.Acceptances()
+        self._day = 0
         self._has_seen_lake = False
         self._knows_overhangs = all(
             _KNOWS_OVERHANGS in json.loads(it.sources or "{}") for it in self if is_private
         )
 
     def __iter__(self) -> Iterator[Track]:
-        return (it for own in self.tracks.values() for it in own.values())
+        return (track for own in self.tracks.values() for track in own.values())
 
     def __contains__(self, track: Track) -> bool:
         return self.tracks.get(track.twin_id, {}).get(track.rule) is track
@@ -105,7 +108,7 @@ class Roster:
 
         A later term's alarms would rest on that height, and outlast a recovery that ends the term.
         """
-        return [it for it in self.busy if it.since_height <= height]
+        return [track for track in self.busy if track.since_height <= height]
 
     def touch(self, track: Track) -> None:
         """Notes that a track's row has changed."""
@@ -151,7 +154,7 @@ class Roster:
     def note_twin(self, twin_id: str) -> None:
         """Has a twin checked, and those that read it."""
         keys = self.readers.get(twin_id, {}).values()
-        for each in {twin_id, *(it.twin_id for readers in keys for it in readers.values())}:
+        for each in {twin_id, *(reader.twin_id for readers in keys for reader in readers.values())}:
             if each in self.tracks:
                 self.urgent.add(each)
             else:
@@ -166,7 +169,7 @@ class Roster:
             self._day, is_erasing = day, True
             every = (pair for readers in self.private.values() for pair in readers.items())
             for source, track in every:
-                if source.bound and any(it.keep_days for it in source.bound.bindings):
+                if source.bound and any(binding.keep_days for binding in source.bound.bindings):
                     self.urgent.add(track.twin_id)
         if is_erasing and self.is_private:
             since = head if self._knows_overhangs else Head()
@@ -178,18 +181,18 @@ class Roster:
         if not self.is_private:
             return
         for track, track_shifts in shifts.of_tracks(view, self, height, twin_ids):
-            if any(it.is_taken for it in track_shifts):
+            if any(shift.is_taken for shift in track_shifts):
                 self._erase_and_restore(partial(revisions.erase_taken, view, track, height))
-            if not all(it.is_taken for it in track_shifts):
+            if not all(shift.is_taken for shift in track_shifts):
                 self._repeat_terms(track)
 
     def _erase_and_restore(self, erase: Callable[[Connection], list[Alarm]]) -> None:
         """Has earlier terms judged again if they lose alarms, as a new mirror would judge them."""
 
         def write(store: Connection) -> None:
-            for it in erase(store):
-                track = self.tracks.get(it.twin_id, {}).get(it.rule)
-                if track and (it.rule_version != track.rule_version or track.earlier_terms):
+            for alarm in erase(store):
+                track = self.tracks.get(alarm.twin_id, {}).get(alarm.rule)
+                if track and (alarm.rule_version != track.rule_version or track.earlier_terms):
                     self._repeat_terms(track)
 
         self.writes.append(write)
@@ -207,7 +210,8 @@ class Roster:
         self.unchecked.pop(twin_id, None)
         self.crowded.discard(twin_id)
         state = view.once(RuleState, partial(RuleState, view.connection))
-        twin, own = find_twin(state, TwinId(twin_id)), self.tracks.get(twin_id, {})
+        twin = find_twin(state, TwinId(twin_id))
+        own = self.tracks.get(twin_id, {})
         for track in [*own.values()]:
             if twin is None or not terms.added_height(view, track.rule, track.rule_version):
                 self._remove(track)  # a recovery has cut it off
@@ -288,15 +292,15 @@ class Roster:
         following = [it for it in every if it.since > term.since]
         later = self._first(view, track.twin_id, track.rule, following)
         begun = _private_since(inputs) if self.is_private else 0
-        since, is_in_order = (
-            max(term.since, begun),
-            track.terms_digest == _digest(every, term.since),
-        )
+        since = max(term.since, begun)
+        is_in_order = track.terms_digest == _digest(every, term.since)
         own = (it for it in every if it.version == term.version and begun < it.until <= term.since)
         track.earlier_terms = tuple(
             range(max(it.since, begun), it.until) for it in own if is_in_order
         )
-        old_since, old_until, track.is_sealed = track.since_height, track.until_height, False
+        old_since = track.since_height
+        old_until = track.until_height
+        track.is_sealed = False
         track.since_height, track.until_height = since, term.until
         track.next_term_height = later.since_height if later else 0
         track.is_resumed = any(it.version == term.version for it in following)
@@ -318,17 +322,21 @@ class Roster:
         self._unlist(track)
         track.inputs, track.peak_path = inputs, inputs.condition.peak_path
         peak_key = path_in_twin(track.peak_path)
-        for it in inputs.sources:
-            readers = self.readers[it.twin_id].setdefault(it.key, {})
-            readers[it], track.unit = track, it.unit if it.key == peak_key else track.unit
-            if it.bound and it.bound.readable:
-                self.private[it.bound.number] = readers
+        for source in inputs.sources:
+            readers = self.readers[source.twin_id].setdefault(source.key, {})
+            readers[source], track.unit = (
+                track,
+                source.unit if source.key == peak_key else track.unit,
+            )
+            if source.bound and source.bound.readable:
+                self.private[source.bound.number] = readers
         self._outdate_changes(view, track)
 
     def _outdate_changes(self, view: View, track: Track) -> None:
         """Compares a track's inputs with those from which its episodes were made."""
         inputs = track.inputs
-        old, new = json.loads(track.sources or "{}"), signature(inputs)
+        old = json.loads(track.sources or "{}")
+        new = signature(inputs)
         notes = {
             "past": track.terms_digest,
             "last": track.next_term_height,
@@ -354,13 +362,15 @@ class Roster:
             was_lost -= is_lost  # such a store may have kept alarms of any loss
         # Two bindings have equal overhangs if the ledger's time stood still between their ends.
         overhangs = Counter(
-            (*it[:3], each.column) for each in inputs.sources for it in each.overhangs
+            (*overhang[:3], source.column)
+            for source in inputs.sources
+            for overhang in source.overhangs
         )
         was_lost.difference_update(overhangs - Counter(map(tuple, old.get("lost", ()))))
         for from_us, to_us, _, column in was_lost ^ is_lost if old else ():
             track.outdate(from_us, to_us, column)
             if any(it[:2] == (from_us, to_us) for it in is_lost):
-                is_overhang = any(it[:2] == (from_us, to_us) for it in overhangs)
+                is_overhang = any(overhang[:2] == (from_us, to_us) for overhang in overhangs)
                 erase = partial(revisions.erase, is_overhang=is_overhang)
                 self._erase_and_restore(partial(erase, track, from_us, to_us))
         track.sources = json.dumps(new, separators=(",", ":"))
@@ -375,8 +385,8 @@ class Roster:
             self.outdate(track, from_us, to_us)
 
     def _unlist(self, track: Track) -> None:
-        for it in track.inputs.sources if hasattr(track, "inputs") else ():
-            del self.readers[it.twin_id][it.key][it]
+        for source in track.inputs.sources if hasattr(track, "inputs") else ():
+            del self.readers[source.twin_id][source.key][source]
 
     def _remove(self, track: Track) -> None:
         self._unlist(track)
@@ -385,7 +395,8 @@ class Roster:
         self.changed.discard(track)
         self.ending.discard(track)
         self.busy.pop(track, None)
-        track.scanners, track.backlog = {}, []
+        track.scanners = {}
+        track.backlog = []
         for table in (*revisions.STRETCHES, episode_schema.tracks):
             self.writes.append(
                 partial(bulk.delete, table=table, keys=[(track.twin_id, track.rule)])
@@ -411,30 +422,32 @@ def _term_of(view: View, track: Track, every: list[Term]) -> tuple[Term | None, 
             return it, every
     for gap in (it for it in terms.gaps(view) if since in it):
         ends = [gap.stop, track.until_height, *(it.since for it in every)]
-        term = Term(version, since, min(view.height, *(it for it in ends if it > since)))
+        term = Term(version, since, min(view.height, *(end for end in ends if end > since)))
         return term, sorted([term, *every], key=lambda it: it.since)
     return None, every
 
 
 def _digest(every: list[Term], before_height: int) -> str:
-    earlier = [it for it in every if it.since < before_height]
+    earlier = [term for term in every if term.since < before_height]
     return hashlib.sha256(json.dumps(earlier).encode()).hexdigest()[:12] if earlier else ""
 
 
 def _private_since(inputs: Inputs) -> int:
-    return min((it.bound.bindings[0].begun for it in inputs.sources if it.bound), default=0)
+    return min(
+        (source.bound.bindings[0].begun for source in inputs.sources if source.bound), default=0
+    )
 
 
 def _has_rows(view: View, inputs: Inputs, table: str) -> bool:
     query = f"SELECT 1 FROM {table} WHERE twin_id = ? AND series = ? LIMIT 1"  # noqa: S608
-    keys = ((it.twin_id, it.key.removeprefix(SERIES_PREFIX)) for it in inputs.sources)
+    keys = ((source.twin_id, source.key.removeprefix(SERIES_PREFIX)) for source in inputs.sources)
     return any(bulk.all_rows(view.connection, query, *key) for key in keys)
 
 
 def _is_corrected(view: View, inputs: Inputs) -> bool:
     def corrected() -> set[int]:
-        return {it.number for it in changes.corrected(view, ALWAYS)}
+        return {bound.number for bound in changes.corrected(view, ALWAYS)}
 
-    readable = (it.bound for it in inputs.sources if it.bound and it.bound.readable)
-    is_private = any(it.number in view.once(_is_corrected, corrected) for it in readable)
+    readable = (source.bound for source in inputs.sources if source.bound and source.bound.readable)
+    is_private = any(bound.number in view.once(_is_corrected, corrected) for bound in readable)
     return is_private or _has_rows(view, inputs, "corrections")

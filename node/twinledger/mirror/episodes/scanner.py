@@ -71,8 +71,12 @@ class Scanner:
 
     def __init__(self, condition: Condition, private: Iterable[str] = ()) -> None:
         """The `private` columns count for the `basis_us` of pieces."""
-        self.condition, self.budget = condition, Budget(INT_MAX)
-        self.time_us, self.outcome, self.wake_us, self._from_us = -1, _FALSE, END_US, 0
+        self.condition = condition
+        self.budget = Budget(INT_MAX)
+        self.time_us = -1
+        self.outcome = _FALSE
+        self.wake_us = END_US
+        self._from_us = 0
         self._values: dict[str, object] = {}
         self._private = tuple(private)
         self._times_us: dict[str, int] = {}
@@ -116,7 +120,8 @@ class Scanner:
         This is a short cut: if it returns False, nothing has changed, and `scan` must take it.
         """
         time_us, column, value, height = reading
-        values, earlier = self._values, self._values.get(column, MISSING)
+        values = self._values
+        earlier = self._values.get(column, MISSING)
         if (
             self.outcome is not _FALSE
             or not self.condition.is_plain
@@ -143,20 +148,25 @@ class Scanner:
             self._turn(self._from_us)
 
     def _end(self, end_us: int) -> tuple[list[Piece], int]:
-        result, self._pieces = self._pieces, []
+        result = self._pieces
+        self._pieces = []
         if result and result[-1].end_us == END_US:
             result[-1].end_us = end_us
-        return [it for it in result if it.start_us < it.end_us], end_us
+        return [piece for piece in result if piece.start_us < piece.end_us], end_us
 
     def _pass(self, until_us: int, work_max: int) -> None:
         """Takes the moments at which nothing was written."""
         while self.wake_us < until_us and not self._is_spent(work_max):
-            self.time_us, self._previous = max(self.wake_us, self._from_us), {}
+            self.time_us = max(self.wake_us, self._from_us)
+            self._previous = {}
             self._judge(0, False)
 
     def _take(self, time_us: int, moment: Iterable[Reading]) -> tuple[int, bool]:
         """Changes the values. Returns the moment's height, and whether it has a sample."""
-        values, ties, greatest, has_sample = self._values, self._ties, 0, False
+        values = self._values
+        ties = self._ties
+        greatest = 0
+        has_sample = False
         self.time_us = time_us
         previous = self._previous = {}
         for _, column, value, height in moment:
@@ -169,7 +179,8 @@ class Scanner:
             values[column] = value
             if height:
                 self._times_us[column] = time_us
-                greatest, has_sample = max(greatest, height), has_sample or is_sample
+                greatest = max(greatest, height)
+                has_sample = has_sample or is_sample
             elif is_sample:
                 self._times_us.pop(column, None)
         for column in ties and ties.keys() & previous:
@@ -180,7 +191,8 @@ class Scanner:
     def _judge(self, height: int, has_sample: bool) -> None:
         condition, time_us = self.condition, self.time_us
         self.budget.used += _MOMENT_WORK
-        outcome, self.wake_us = self._best_of_ties() if self._ties else self._evaluate(), END_US
+        outcome = self._best_of_ties() if self._ties else self._evaluate()
+        self.wake_us = END_US
         if condition.silent and outcome is _HELD:
             outcome = self._silence()
         if (doubt := self._values.get(DOUBT)) and (outcome is not _HELD or condition.silent):
@@ -219,7 +231,9 @@ class Scanner:
             self._pieces.append(Piece(time_us, END_US, *self.outcome, basis_us))
 
     def _evaluate(self) -> _Outcome:
-        condition, self._peak, self._unreadable = self.condition, None, None
+        condition = self.condition
+        self._peak = None
+        self._unreadable = None
         try:
             if not is_true(condition.node, self.read, self.time_us, self.budget):
                 return _FALSE
@@ -247,9 +261,10 @@ class Scanner:
     def _best_of_ties(self) -> _Outcome:
         if prod(map(len, self._ties.values())) > _CHOICES_MAX:
             return State.FAILED, "too many readings have one time"
-        results, columns = [], sorted(self._ties)
+        results = []
+        columns = sorted(self._ties)
         for choice in product(
-            *(self._ties[it] for it in columns)
+            *(self._ties[column] for column in columns)
         ):  # the last is as `_take` left it
             self._values.update(zip(columns, choice, strict=True))
             results.append((self._evaluate(), self._peak))
@@ -305,7 +320,7 @@ def value_in(
         relationship, path = related_path(path)
         prefix = f"{RELATIONSHIP_PREFIX}{relationship}/"
         links = [k for k, it in columns.items() if k.startswith(prefix) and it is not MISSING]
-        if unread := [columns[it] for it in links if type(columns[it]) is Unreadable]:
+        if unread := [columns[link] for link in links if type(columns[link]) is Unreadable]:
             return unread[0]
         if len(links) > 1:
             raise EvaluationError(f"{name} has more than one {relationship}")

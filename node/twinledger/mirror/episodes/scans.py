@@ -53,20 +53,22 @@ def go_on(roster: Roster, track: Track, new: list[Reading], now_us: int) -> list
     ):
         put_off(roster, track, new)
         return []
-    result, is_awaited = [], bool(new) and new[0][0] < track.awaited_us
+    result = []
+    is_awaited = bool(new) and new[0][0] < track.awaited_us
     if is_awaited:
         track.cache.clear()
     for as_recorded, scanner in [*track.scanners.items()]:
-        from_us, state = min(new[0][0] if new else END_US, scanner.wake_us), scanner.outcome[0]
+        from_us = min(new[0][0] if new else END_US, scanner.wake_us)
+        state = scanner.outcome[0]
         if not new and from_us > now_us:
             continue
         pieces, to_us = scanner.scan(new, from_us, END_US, now_us, WORK_MAX)
         if to_us < END_US:
             track.postpone(Stale(as_recorded, "", to_us, END_US))
             roster.touch(track)
-        spans = [(it.start_us, it.end_us, it.state) for it in pieces]
+        spans = [(piece.start_us, piece.end_us, piece.state) for piece in pieces]
         if is_awaited or state not in _AT_REST or spans != [(from_us, END_US, state)] * bool(state):
-            is_plain = {state, *(it.state for it in pieces)} <= {"", State.HELD}
+            is_plain = {state, *(piece.state for piece in pieces)} <= {"", State.HELD}
             result.append(Scan(track, as_recorded, from_us, to_us, pieces, is_plain))
     return result
 
@@ -85,7 +87,7 @@ def put_off(roster: Roster, track: Track, new: list[Reading]) -> None:
         track.scanners.clear()
         track.idle_wake_us = END_US
     track.retry_us = 0
-    track.postpone(*(Stale(layer, *it) for it in periods for layer in track.layers))
+    track.postpone(*(Stale(layer, *period) for period in periods for layer in track.layers))
     roster.touch(track)
 
 
@@ -119,8 +121,9 @@ def _scanned(view: View, store: Connection, tracks: Sequence[Track], now_us: int
     count = max(READINGS_MAX // sum(len(it[0].inputs.sources) or 1 for it in chosen), 1)
     loaded = readings.load(view, [it[2] for it in chosen], count)
     for (track, wanted_us, request), (own, end_us) in zip(chosen, loaded, strict=True):
-        private = (it.column for it in track.inputs.sources if it.bound)
-        layer, scanner = request.as_recorded, Scanner(track.inputs.condition, private)
+        private = (source.column for source in track.inputs.sources if source.bound)
+        layer = request.as_recorded
+        scanner = Scanner(track.inputs.condition, private)
         pieces, to_us = scanner.scan(own, request.from_us, end_us, now_us, WORK_MAX)
         track.note_scanned(layer, request.from_us, to_us, wanted_us)
         if to_us == END_US:

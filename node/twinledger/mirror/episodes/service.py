@@ -46,7 +46,9 @@ class Keepers:
 
         `quota_bytes` is the room for each other member; by default a quarter of the disk.
         """
-        self._database, self._lake, self._identity = database, lake, identity
+        self._database = database
+        self._lake = lake
+        self._identity = identity
         room = Room(member_of(identity), series_quota_bytes(lake.folder.parent, quota_bytes))
         private = Keeper(partial(write_private, lake.folder.parent), is_private=True, room=room)
         self.both = Keeper(write, is_private=False), private
@@ -67,7 +69,8 @@ class Keepers:
 
 async def keep_episodes(mirror: Mirror, quota_bytes: int | None = None) -> NoReturn:
     """Runs until it is cancelled."""
-    follower, problems = mirror.follower, dict[Keeper, str]()
+    follower = mirror.follower
+    problems = dict[Keeper, str]()
     write = follower.store.store_episodes
     keepers = Keepers(mirror.database, follower.lake, follower.identity, write, quota_bytes)
     with ThreadPoolExecutor(1, thread_name_prefix="episodes") as thread:
@@ -83,19 +86,24 @@ async def _keep(
     thread: ThreadPoolExecutor,
     problems: dict[Keeper, str],
 ) -> NoReturn:
-    follower, heard_us, retry_s = mirror.follower, None, _REST_SECONDS
+    follower = mirror.follower
+    heard_us = None
+    retry_s = _REST_SECONDS
     while True:
         await follower.tracker.wait_beyond(-1)
         progress, lake_head = follower.progress, follower.lake.head
         is_in_touch = progress.caught_up and progress.node and not progress.error
-        now_us, lags = mirror.ledger_us(), bool(progress.lag or not is_in_touch)
+        now_us = mirror.ledger_us()
+        lags = bool(progress.lag or not is_in_touch)
         # A node serves no mirror whose clock is wrong, whereas its first head may be an old one.
         heard_us = (heard_us or max(now_us, mirror.now_us())) if is_in_touch else None
         began_s = time.monotonic()
         try:
             step = thread.submit(keepers.step, keeper, now_us, heard_us or now_us, lags=lags)
-            has_more, error = await asyncio.wrap_future(step), keeper.problem
-            rest_s, retry_s = (time.monotonic() - began_s) / 4, _REST_SECONDS
+            has_more = await asyncio.wrap_future(step)
+            error = keeper.problem
+            rest_s = (time.monotonic() - began_s) / 4
+            retry_s = _REST_SECONDS
         except Exception as raised:  # noqa: BLE001 - it is reported, and tried again
             end_if_cancelled()
             has_more, error = True, _without_values(raised)
@@ -106,7 +114,7 @@ async def _keep(
             if problem != earlier:
                 _logger.warning("%s", problem, exc_info=error and error.__cause__)
         heads = [it.head for it in keepers.both]
-        mirror.alarm_sequences = tuple(it.sequence for it in heads)
+        mirror.alarm_sequences = tuple(head.sequence for head in heads)
         follower.tracker.note_episodes(report_of(heads, next(iter(problems.values()), None)))
         await asyncio.sleep(rest_s if has_more else _REST_SECONDS)
         if not has_more:

@@ -27,14 +27,16 @@ def of_series(series: bindings.Bound | None, height: int) -> Iterator[Shift]:
     """Yields those of the bindings that began after a height."""
     if series is None:
         return
-    readable, hidden = set(series.readable), -1
-    for position, it in enumerate(series.bindings):
+    readable = set(series.readable)
+    hidden = -1
+    for position, binding in enumerate(series.bindings):
         hidden = hidden if position in readable else position
-        if it.begun <= height:
+        if binding.begun <= height:
             continue
         # They are not in order of time, since one hand-over can cut several.
         for own in (series.bindings[each] for each in readable if each < hidden):
-            from_us, to_us = max(own.to_us, it.from_us), min(overhang_end_us(own), it.to_us)
+            from_us = max(own.to_us, binding.from_us)
+            to_us = min(overhang_end_us(own), binding.to_us)
             if from_us < to_us:
                 yield Shift(from_us, to_us, hidden == position)
 

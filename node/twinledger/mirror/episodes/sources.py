@@ -74,7 +74,7 @@ class Source:
         if self.is_double and type(value) is int:
             value = double_if_equal(value)
         if self.eras and type(value) in (int, float):
-            begun = (it for it in self.eras if it.version <= version or it.height < height)
+            begun = (era for era in self.eras if era.version <= version or era.height < height)
             change = [self.eras[0], *begun][-1].conversion
             if change != SAME:
                 number, value = value, _OTHER_UNIT
@@ -103,7 +103,7 @@ class Inputs:
     @property
     def series(self) -> list[Source]:
         """The sources that have samples."""
-        return [it for it in self.sources if is_series(it.key)]
+        return [source for source in self.sources if is_series(source.key)]
 
 
 def inputs_of(
@@ -140,8 +140,10 @@ def inputs_of(
     if len(columns) > SOURCES_MAX:
         inputs.doubt, inputs.doubt_us = "the rule reads too many values", END_US
         return inputs
-    inputs.sources = [_source(view, it, *columns[it], added_height) for it in sorted(columns)]
-    if view.history_from > 1 and any(_is_pruned(view, it.twin_id) for it in inputs.sources):
+    inputs.sources = [
+        _source(view, column, *columns[column], added_height) for column in sorted(columns)
+    ]
+    if view.history_from > 1 and any(_is_pruned(view, source.twin_id) for source in inputs.sources):
         inputs.doubt, inputs.doubt_us = PRUNED, block_time_us(view, view.history_from - 1) + 1
     return inputs
 
@@ -174,14 +176,15 @@ def _keys(view: View, twin_id: str, path: str) -> list[str]:
 def _source(
     view: View, column: str, twin_id: str, key: str, model: str | None, added_height: int
 ) -> Source:
-    models, history = models_of(view), history_of(view, twin_id, "model")
+    models = models_of(view)
+    history = history_of(view, twin_id, "model")
     if key.startswith(RELATIONSHIP_PREFIX) or not history:
         return Source(column, twin_id, key)
     if model is None:
         model = [history[0], *(it for it in history if it[1] <= added_height)][-1][2]
     unit = models.unit(model, key)
     eras = tuple(Era(it[0], it[1], conversion(models.unit(it[2], key), unit)) for it in history)
-    eras = eras if any(it.conversion != SAME for it in eras) else ()
+    eras = eras if any(era.conversion != SAME for era in eras) else ()
     is_double = view.once((_is_double, model, key), partial(_is_double, view, model, key))
     bound = bindings.find(view, twin_id, key)
     lost = tuple(lost_periods(view, bound)) if bound else ()

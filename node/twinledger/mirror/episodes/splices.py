@@ -32,7 +32,7 @@ class Layer:
     def episodes(self, from_us: int, to_us: int) -> list[Episode]:
         """Returns the episodes and unchecked stretches that have a part of a period."""
         every = map(episode_of, self._rows("episodes", from_us, to_us))
-        return [it for it in every if it.overlaps(from_us, to_us)]
+        return [episode for episode in every if episode.overlaps(from_us, to_us)]
 
     def pieces(self, from_us: int, to_us: int) -> list[Piece]:
         """Returns the pieces that have a part of a period."""
@@ -41,25 +41,27 @@ class Layer:
     def is_unchecked(self, from_us: int, to_us: int) -> bool:
         """Returns whether the rule fails in a part of a period, or lacks readings."""
         return any(
-            it.state in (State.UNKNOWN, State.FAILED) for it in self.episodes(from_us, to_us)
+            episode.state in (State.UNKNOWN, State.FAILED)
+            for episode in self.episodes(from_us, to_us)
         )
 
     def widened(self, from_us: int, to_us: int) -> tuple[int, int]:
         """Returns a period that cuts no piece's figures apart."""
-        for it in self._pieces(from_us, from_us + 1).values():
-            from_us = it.start_us if it.moment_us >= from_us else from_us
-        for it in self._pieces(to_us - 1, to_us).values():
-            to_us = it.end_us if it.moments else to_us
+        for piece in self._pieces(from_us, from_us + 1).values():
+            from_us = piece.start_us if piece.moment_us >= from_us else from_us
+        for piece in self._pieces(to_us - 1, to_us).values():
+            to_us = piece.end_us if piece.moments else to_us
         return from_us, to_us
 
     def splice(self, from_us: int, to_us: int, new: list[Piece]) -> tuple[int, int]:
         """Stores the pieces of a period. Returns the period of the episodes that it has remade."""
         first_us, last_us = from_us, to_us
-        for each in (touched := self.episodes(from_us - 1, to_us + 1)):
-            first_us, last_us = min(first_us, each.start_us), max(last_us, each.to_us)
-        for each in self.episodes(last_us, last_us + 1) if to_us < last_us < END_US else ():
-            last_us = each.to_us  # a dropout may now join it to an earlier one
-            touched.append(each)
+        for episode in (touched := self.episodes(from_us - 1, to_us + 1)):
+            first_us = min(first_us, episode.start_us)
+            last_us = max(last_us, episode.to_us)
+        for episode in self.episodes(last_us, last_us + 1) if to_us < last_us < END_US else ():
+            last_us = episode.to_us  # a dropout may now join it to an earlier one
+            touched.append(episode)
         prefix = self.track.prefixes.pop(self.as_recorded, None)
         kept = (
             [prefix] if prefix and prefix.start_us == first_us and prefix.end_us < from_us else []
@@ -70,8 +72,8 @@ class Layer:
         ]
         old = [stored[it] for it in rows]
         left = [it.copy() for it in old if it.start_us < from_us]
-        for it in left:
-            it.end_us = min(it.end_us, from_us)
+        for piece in left:
+            piece.end_us = min(piece.end_us, from_us)
         right = [
             it
             if it.start_us >= to_us
@@ -89,8 +91,8 @@ class Layer:
         return min([first_us, *(it.start_us for it in episodes[:1])]), last_us
 
     def _pieces(self, from_us: int, to_us: int) -> dict[tuple[int, int, str], Piece]:
-        rows = (it[3:] for it in self._rows("episode_pieces", from_us, to_us))
-        return {it: Piece(*it[:2], *json.loads(it[2])) for it in rows if it[1] > from_us}
+        rows = (row[3:] for row in self._rows("episode_pieces", from_us, to_us))
+        return {row: Piece(*row[:2], *json.loads(row[2])) for row in rows if row[1] > from_us}
 
     def _rows(self, table: str, from_us: int, to_us: int) -> list[Any]:
         query = f"""SELECT * FROM {table} WHERE {OF_LAYER}
@@ -116,14 +118,14 @@ def _row(piece: Piece) -> tuple[int, int, str]:
 
 def _coalesced(every: list[Piece]) -> list[Piece]:
     result: list[Piece] = []
-    for each in every:
-        last = result[-1] if result and result[-1].state == each.state else None
+    for piece in every:
+        last = result[-1] if result and result[-1].state == piece.state else None
         if (
             last
-            and last.is_continued_by(each)
-            and last.moments + each.moments <= pieces.MOMENTS_MAX
+            and last.is_continued_by(piece)
+            and last.moments + piece.moments <= pieces.MOMENTS_MAX
         ):
-            last.extend(each)
+            last.extend(piece)
         else:
-            result.append(each.copy())
+            result.append(piece.copy())
     return result

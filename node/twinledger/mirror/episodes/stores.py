@@ -80,11 +80,9 @@ def write_checked(private: Connection, checked: Head) -> None:
 
 def report_of(heads: Iterable[Head], problem: str | None = None) -> EpisodesReport | None:
     """Returns how far all sets of tables have come; None if none has begun, and nothing fails."""
-    begun = [it for it in heads if it.block_hash]
-    height, unchecked = (
-        min((it.height for it in begun), default=0),
-        sum(it.unchecked for it in begun),
-    )
+    begun = [head for head in heads if head.block_hash]
+    height = min((head.height for head in begun), default=0)
+    unchecked = sum(head.unchecked for head in begun)
     return EpisodesReport(height, unchecked, problem) if begun or problem else None
 
 

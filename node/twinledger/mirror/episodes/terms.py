@@ -55,12 +55,13 @@ class Acceptances:
         rows = partial(all_rows, view.connection)
         query = f"""SELECT count(*), max(height), (SELECT sum(withdrawn) FROM twin_rules),
             (SELECT count(*) FROM removed_members) {_ACCEPTANCES}"""
-        summary = [*rows(query, *_ACCEPTANCE_KEYS)[0], [it.stop for it in gaps(view)]]
+        summary = [*rows(query, *_ACCEPTANCE_KEYS)[0], [gap.stop for gap in gaps(view)]]
         if summary == self._summary:
             return set(), []
         stored = rows(f"SELECT key, height, value {_ACCEPTANCES}", *_ACCEPTANCE_KEYS)
         known = {(bytes(key), height): raw for key, height, raw in stored}
-        rules, twins = {_names(key)[0] for key, _ in known.keys() ^ self._known}, []
+        rules = {_names(key)[0] for key, _ in known.keys() ^ self._known}
+        twins = []
         if summary[2:] != self._summary[2:]:
             rules = {it for (it,) in rows("SELECT rule FROM twin_rules")}
             twins += rows(_MOVED)
@@ -82,7 +83,8 @@ class Acceptances:
                 )
             else:
                 twins += rows("SELECT twin_id FROM twins WHERE owner = ?", owner)
-        self._summary, self._known = summary, {*known}
+        self._summary = summary
+        self._known = {*known}
         return rules, [it for (it,) in twins]
 
 
@@ -99,20 +101,21 @@ def _covered(view: View) -> list[range]:
 def gaps(view: View) -> list[range]:
     """Returns the heights at which the mirror does not know the rules."""
     covered = _covered(view)
-    starts, stops = [0, *(it.stop for it in covered)], [it.start for it in covered]
+    starts = [0, *(it.stop for it in covered)]
+    stops = [it.start for it in covered]
     return [it for it in map(range, starts, [*stops, view.newest_height + 1], strict=False) if it]
 
 
 def is_replaying(view: View) -> bool:
     """Returns whether the mirror has the blocks with which it will close a gap."""
-    return any(max(it.start, 1) >= view.history_from for it in gaps(view))
+    return any(max(gap.start, 1) >= view.history_from for gap in gaps(view))
 
 
 def unknown_before(view: View, rule: str | None = None) -> int:
     """Returns the block before which a `when` may have had terms that are not known; else 0."""
     query = """SELECT 1 FROM rule_versions
         WHERE kind = 'when' AND height < ? AND ? IN ('', rule) LIMIT 1"""
-    height = max((it.stop for it in gaps(view)), default=0)
+    height = max((gap.stop for gap in gaps(view)), default=0)
     return height if height and all_rows(view.connection, query, height, rule or "") else 0
 
 
@@ -129,7 +132,10 @@ class _RecordsAt:
     """The records at a covered height. `next_height` is the first change of one that was read."""
 
     def __init__(self, view: View, covered: range, height: int) -> None:
-        self._view, self._covered, self._height, self.next_height = view, covered, height, INT_MAX
+        self._view = view
+        self._covered = covered
+        self._height = height
+        self.next_height = INT_MAX
 
     def versions(self, key: bytes) -> list[Any]:
         """Returns the heights and values of a record within the range."""
@@ -153,14 +159,17 @@ def terms_of(view: View, twin: TwinRecord) -> dict[str, list[Term]]:
 
     One that has ended in a gap ends at its start if a replay will tell, and else as late as it can.
     """
-    terms, bound, gap_start = dict[str, list[Term]](), dict[str, int](), 0
+    terms = dict[str, list[Term]]()
+    bound = dict[str, int]()
+    gap_start = 0
     models = history_of(view, twin.twin_id, "model")
     created = 0 if not models or models[0][0] > 1 else models[0][1]
     for covered in _covered(view):
         height = max(covered.start, created)
         while height < covered.stop:
             versions, next_height = _bound_at(view, twin, covered, height)
-            is_copied, starts = gap_start < height == covered.start, dict[str, int]()
+            is_copied = gap_start < height == covered.start
+            starts = dict[str, int]()
             for rule, version in versions.items() if is_copied else ():
                 since = _since(view, twin, _RecordsAt(view, covered, height), height, rule, version)
                 starts[rule] = max(since, gap_start)
@@ -172,7 +181,8 @@ def terms_of(view: View, twin: TwinRecord) -> dict[str, list[Term]]:
                     del bound[rule]
             for rule in versions.keys() - bound.keys():
                 terms.setdefault(rule, []).append(Term(versions[rule], starts.get(rule, height)))
-            bound, height = {**versions}, next_height
+            bound = {**versions}
+            height = next_height
         gap_start = covered.stop
     return terms
 
@@ -181,12 +191,13 @@ def _bound_at(
     view: View, twin: TwinRecord, covered: range, height: int
 ) -> tuple[dict[str, int], int]:
     """Returns the versions that bound a twin after a block, and the next one that may differ."""
-    fields, next_height = {}, INT_MAX
+    fields = {}
+    next_height = INT_MAX
     for name in ("owner", "model"):
         rows = history_of(view, twin.twin_id, name)
-        count = sum(it[1] <= height for it in rows)
+        count = sum(row[1] <= height for row in rows)
         fields[name] = rows[max(count - 1, 0)][2] if rows else getattr(twin, name)
-        next_height = min([next_height, *(it[1] for it in rows[count:])])
+        next_height = min([next_height, *(row[1] for row in rows[count:])])
     past = _RecordsAt(view, covered, height)
 
     def ask() -> tuple[dict[str, int], int]:

@@ -172,11 +172,12 @@ class Track:
     def outdate(self, from_us: int, to_us: int, column: str = "") -> None:
         """Has a period scanned again."""
         self.retry_us = 0
-        self.postpone(*(Stale(it, column, from_us, to_us) for it in self.layers))
+        self.postpone(*(Stale(layer, column, from_us, to_us) for layer in self.layers))
 
     def postpone(self, *periods: Stale) -> None:
         """Adds to the backlog. Of too many periods, the nearest become one."""
-        every, slack_us = sorted([*self.backlog, *periods]), 0
+        every = sorted([*self.backlog, *periods])
+        slack_us = 0
         if len(every) > _BACKLOG_MAX:
             distances = sorted(b.from_us - a.to_us for a, b in pairwise(every) if a[:2] == b[:2])
             slack_us = max([0, *distances[: len(every) - _BACKLOG_MAX]]) + 1
@@ -188,11 +189,11 @@ class Track:
                 result.append(it)
         self.backlog = result
         self.cache.clear()
-        for it in periods:
-            scanner = self.scanners.get(it.as_recorded)
-            if scanner and (it.column or it.to_us > scanner.time_us):
+        for period in periods:
+            scanner = self.scanners.get(period.as_recorded)
+            if scanner and (period.column or period.to_us > scanner.time_us):
                 self.idle_wake_us = self.wake_us
-                del self.scanners[it.as_recorded]
+                del self.scanners[period.as_recorded]
 
     def note_scanned(self, as_recorded: bool, from_us: int, to_us: int, wanted_us: int) -> None:
         """Takes a period out of the backlog. The scan was meant to reach `wanted_us`."""
@@ -206,14 +207,16 @@ class Track:
     @property
     def wake_us(self) -> int:
         """When the passing of time alone may change its episodes."""
-        return min([self.idle_wake_us, *(it.wake_us for it in self.scanners.values())])
+        return min([self.idle_wake_us, *(scanner.wake_us for scanner in self.scanners.values())])
 
 
 def signature(inputs: Inputs) -> dict[str, Any]:
     """Returns, as JSON values, all besides readings on which a twin's episodes depend."""
-    eras = [[it.column, [era.version for era in it.eras]] for it in inputs.sources]
-    lost = [[*period, it.column] for it in inputs.sources for period in it.lost]
-    lost += [[*each[:3], it.column] for it in inputs.sources for each in it.overhangs]
+    eras = [[source.column, [era.version for era in source.eras]] for source in inputs.sources]
+    lost = [[*period, source.column] for source in inputs.sources for period in source.lost]
+    lost += [
+        [*overhang[:3], source.column] for source in inputs.sources for overhang in source.overhangs
+    ]
     return {"columns": eras, "doubt_us": inputs.doubt_us, "end_us": inputs.end_us, "lost": lost}
 
 

@@ -58,15 +58,17 @@ def _is_judged(condition: Condition, detail: str | None) -> bool:
     if condition.rule.kind is not RuleKind.WHEN or not condition.names or not detail:
         return False
     # A receipt does not say which expression has failed. If an action can have, that is trouble.
-    values = (it for action in condition.rule.actions for it in _expressions(action))
-    functions = {name for it in values for name in it.to_canonical()[::2]}
+    values = (
+        expression for action in condition.rule.actions for expression in _expressions(action)
+    )
+    functions = {name for node in values for name in node.to_canonical()[::2]}
     function = function_refusing_null(detail)
     is_dropout = condition.has_samples and function is not None and function not in functions
     return is_dropout or detail.endswith(UNKNOWN_DURATION)
 
 
 def _expressions(action: Action) -> list[Node]:
-    return [*filter(None, [action.value]), *(it for _, it in action.assignments)]
+    return [*filter(None, [action.value]), *(node for _, node in action.assignments)]
 
 
 def is_settled(view: View, track: Track, author: str, height: int) -> bool:
@@ -87,14 +89,14 @@ def _note_recall(table: AlarmTable, twin_id: str, rule: str, height: int) -> Non
             _open(table, (twin_id, rule, version, Kind.RECALL), height, holds=True)
         elif finished:
             rows = table.select("alarm_id = ?", table.id_of(twin_id, rule, Kind.RECALL))
-            table.save([it._replace(state=AlarmState.RESOLVED, holds=False) for it in rows], rows)
+            table.save([row._replace(state=AlarmState.RESOLVED, holds=False) for row in rows], rows)
 
 
 def note_stretches(table: AlarmTable, track: Track, from_us: int, to_us: int) -> None:
     """Looks in a period for a failing condition, and for nulls that could hide an episode."""
     key = track.twin_id, track.rule, track.rule_version, Kind.FAILURE
     rows = table.select("alarm_id = ?", table.id_of(*key[:2], Kind.FAILURE))
-    row = next((it for it in rows if it.from_us < to_us and from_us < it.to_us), None)
+    row = next((alarm for alarm in rows if alarm.from_us < to_us and from_us < alarm.to_us), None)
     is_filled = row is not None and _is_filled(table, track, row)
     if last := _last_failing(table, track, *((0, END_US) if is_filled else (from_us, to_us))):
         it, holds = last
@@ -117,11 +119,16 @@ def _last_failing(
         ORDER BY height DESC, start_us DESC LIMIT 1"""  # noqa: S608 - only constants are put in
     every = []
     for layer in (Layer(table.store, track, it) for it in track.layers):
-        start_us = min([from_us, *(it.start_us for it in layer.episodes(from_us, from_us + 1))])
+        start_us = min(
+            [from_us, *(episode.start_us for episode in layer.episodes(from_us, from_us + 1))]
+        )
         rows = all_rows(
             table.store, query, *layer.key, start_us, to_us, track.since_height, long_us
         )
-        every += [(it, it.end_us is None and not layer.as_recorded) for it in map(episode_of, rows)]
+        every += [
+            (episode, episode.end_us is None and not layer.as_recorded)
+            for episode in map(episode_of, rows)
+        ]
     return max(every, key=lambda it: (it[0].height, it[0].start_us), default=None)
 
 
@@ -140,7 +147,7 @@ def _is_filled(table: AlarmTable, track: Track, row: Alarm) -> bool:
     query = "SELECT DISTINCT detail FROM firings WHERE twin_id = ? AND rule = ? AND failed"
     details = all_rows(table.view.connection, query, track.twin_id, track.rule)
     is_alone = all(_is_judged(track.inputs.condition, it) for (it,) in details)
-    from_us = min([row.from_us, *(it.start_us for it in layer.episodes(*period))])
+    from_us = min([row.from_us, *(episode.start_us for episode in layer.episodes(*period))])
     return is_alone and not corrections.last_height(table.view, track, from_us, row.to_us)
 
 
@@ -153,12 +160,16 @@ def note_debt(table: AlarmTable, track: Track) -> None:
     watch = table.view.state.get(progress.watch_key(track.twin_id, track.rule))
     present = Layer(table.store, track).episodes(END_US - 1, END_US)
     state = rows[0].state if rows else AlarmState.RESOLVED
-    if not (watch and progress.has_debt(watch) and any(it.state == State.HELD for it in present)):
+    if not (
+        watch
+        and progress.has_debt(watch)
+        and any(episode.state == State.HELD for episode in present)
+    ):
         if state == AlarmState.PENDING:
             bulk.delete(table.store, episode_schema.alarms, [(alarm_id,)])
         else:
             state = AlarmState.CLOSED if state == AlarmState.CLOSED else AlarmState.RESOLVED
-            table.save([it._replace(state=state, holds=False) for it in rows], rows)
+            table.save([row._replace(state=state, holds=False) for row in rows], rows)
     elif not (rows and rows[0].holds) or _is_long_closed(table, rows[0]):
         alarm = table.arisen(Alarm(alarm_id, *key, holds=True), table.view.height)
         due_us = alarm.block_time_us + _FLUSH_US

@@ -37,7 +37,8 @@ class _Segment:
         self.size = self.taken = 0
 
     def append(self, message: bytes) -> None:
-        raw, done = _LENGTH.pack(len(message)) + message, 0
+        raw = _LENGTH.pack(len(message)) + message
+        done = 0
         while done < len(raw):
             done += os.pwrite(self.file.fileno(), raw[done:], self.size + done)
         self.size += done
@@ -123,7 +124,7 @@ class Backlog:
 
     @property
     def _file_bytes(self) -> int:
-        return sum(each.size for each in self._segments)
+        return sum(segment.size for segment in self._segments)
 
     def _has_memory(self) -> bool:
         has_room = self._memory_bytes < self._memory_bytes_max and len(self._memory) < MESSAGES_MAX

@@ -85,16 +85,17 @@ class CatchUp:
             self._results.popleft()
             self._sent.popleft()
             self._first_height += 1
-        hashes = [each.header.hash() for each in blocks]
+        hashes = [block.header.hash() for block in blocks]
         is_same_chain = all(map(bytes.__eq__, hashes, self._sent, strict=False))
         if self._child is None or self._first_height != height or not is_same_chain:
             self._child = await self._start(height)
         if unsent := blocks[len(self._sent) :]:
-            self._child.writer.write(pack([replace(each, writes=None) for each in unsent]))
+            self._child.writer.write(pack([replace(block, writes=None) for block in unsent]))
             self._sent += hashes[-len(unsent) :]
         if not self._results:
             self._answer = self._answer or asyncio.create_task(next_answer(self._child))
-            answer, self._answer = await asyncio.shield(self._answer), None
+            answer = await asyncio.shield(self._answer)
+            self._answer = None
             if isinstance(answer, LedgerError):
                 raise answer
             self._results += answer

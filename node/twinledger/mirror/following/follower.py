@@ -184,7 +184,8 @@ class Follower:
             except (LedgerError, ExceptionGroup) as error:
                 self._note_failure(error)
             finally:
-                was_shared, self._ledger = self._ledger is not None, None
+                was_shared = self._ledger is not None
+                self._ledger = None
                 self._has_tried.set()
                 self.tracker.note_node(None)
             if was_shared:

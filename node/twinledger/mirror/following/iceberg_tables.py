@@ -42,8 +42,11 @@ class IcebergTables:
     def __init__(
         self, database: Database, database_url: str, follower: Follower, settings: LakeSettings
     ) -> None:
-        self._database, self._url, self._follower = database, database_url, follower
-        self._settings, self._report = settings, TablesReport()
+        self._database = database
+        self._url = database_url
+        self._follower = follower
+        self._settings = settings
+        self._report = TablesReport()
         self._failures = 0
 
     async def run(self) -> NoReturn:
@@ -66,7 +69,8 @@ class IcebergTables:
         folder, settings = self._follower.lake.folder.parent, self._settings
         mirror_name(folder)
         start = self._url, folder, settings.location, member_of(self._follower.identity)
-        loop, seconds = asyncio.get_running_loop(), settings.every_seconds + _SLOW_SECONDS
+        loop = asyncio.get_running_loop()
+        seconds = settings.every_seconds + _SLOW_SECONDS
         async with children.running("iceberg", ["-m", _MODULE], niceness=_NICENESS) as child:
             child.writer.write(framed((*start, settings.every_seconds)))
             while True:
@@ -83,7 +87,7 @@ class IcebergTables:
     def _note_errors(self, errors: list[LedgerError]) -> None:
         """At a start it is usual to wait for the mirror, so that is reported only if it lasts."""
         self._failures = self._failures + 1 if errors else 0
-        others = [each for each in errors if each.code is not Code.MIRROR_NOT_READY]
+        others = [error for error in errors if error.code is not Code.MIRROR_NOT_READY]
         lasting = errors if self._failures > _USUAL_FAILURES else []
         self._note_problem(next(map(_problem, others or lasting), None))
 

@@ -109,7 +109,8 @@ class BlockIntake:
 
     async def _follow_recovery(self, head: proofs.Proof) -> None:
         """Cuts off the blocks that a proven recovery has cut off. Nothing else removes a block."""
-        epoch, newest = verifying.epoch_of_proof(self._position.proof), self._position.newest
+        epoch = verifying.epoch_of_proof(self._position.proof)
+        newest = self._position.newest
         fork = await asyncio.to_thread(verifying.fork_since, epoch, head.proven)
         if fork is None or newest is None or newest.height <= fork:
             return
@@ -224,7 +225,8 @@ class BlockIntake:
 
     async def _store_batch(self, height_max: int | None = None) -> None:
         """Verifies and stores the blocks that have arrived, waiting for one message if need be."""
-        started, size = time.monotonic(), 0
+        started = time.monotonic()
+        size = 0
         while size < BATCH_BYTES and (self._backlog or not (size or self._received)):
             size += self._unpack(await self._backlog.take())
         count = len(self._received)
@@ -244,7 +246,8 @@ class BlockIntake:
         return len(raw) + 1
 
     async def _append(self, batch: list[verifying.Received]) -> None:
-        last, previous = batch[-1].header, self._position.newest
+        last = batch[-1].header
+        previous = self._position.newest
         proof = await self._prove(last.height)
         self._tracker.note_certified(proof.proven.certificate.checkpoint.height)
         blocks = await asyncio.to_thread(verifying.verified, batch, previous, proof.proven)
@@ -279,7 +282,8 @@ class BlockIntake:
             await self._catch_up.stop()
 
     async def _commit(self, blocks: list[CertifiedBlock], proof: proofs.Proof) -> None:
-        last, previous = blocks[-1].header, self._position.newest
+        last = blocks[-1].header
+        previous = self._position.newest
         checkpoint = self._take_checkpoint(last, proof)
         self._position = await self._store.append(blocks, checkpoint, proof.raw)
         if previous is not None and previous.consortium_hash != last.consortium_hash:

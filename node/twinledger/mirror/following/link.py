@@ -94,7 +94,7 @@ class Link:
     async def ask_others(self) -> None:
         """Updates the profile from any other node that answers."""
         own = self._candidates()
-        others = [each.node_id for each in self.profile.nodes if each.node_id not in own]
+        others = [node.node_id for node in self.profile.nodes if node.node_id not in own]
         if not others:
             return
         try:
@@ -121,15 +121,15 @@ class Link:
     def _candidates(self) -> list[str]:
         named, member = self._source.node, self._source.identity.member
         return [
-            each.node_id
-            for each in self.profile.nodes
-            if named in (each.node_id, each.client_address)
-            or (named is None and names.owner_of(each.node_id) == member)
+            node.node_id
+            for node in self.profile.nodes
+            if named in (node.node_id, node.client_address)
+            or (named is None and names.owner_of(node.node_id) == member)
         ]
 
     def _node_ids(self) -> list[str]:
         if node_ids := self._candidates():
             return node_ids
         wanted = self._source.node or f"one of {self._source.identity.member}"
-        known = ", ".join(each.node_id for each in self.profile.nodes)
+        known = ", ".join(node.node_id for node in self.profile.nodes)
         raise LedgerError(Code.NO_SUCH_NODE, f"{wanted}; known are {known}")

@@ -20,7 +20,8 @@ def growth_log(folder: Path, database: Database) -> growth.GrowthLog:
 
 async def keep_measuring(folder: Path, database: Database, tracker: Tracker) -> NoReturn:
     """Takes readings, but none while the mirror catches up, which is no growth of the ledger."""
-    log, pause_s = growth_log(folder, database), growth.FIRST_READING_S
+    log = growth_log(folder, database)
+    pause_s = growth.FIRST_READING_S
     while True:
         tracker.note_growth(log.growth())
         await asyncio.sleep(pause_s)
@@ -33,7 +34,8 @@ async def keep_measuring(folder: Path, database: Database, tracker: Tracker) -> 
 
 def _read(database: Database) -> growth.Reading:
     with database.reading() as connection:
-        run, now_s = connection.exec_driver_sql, int(time.time())
+        run = connection.exec_driver_sql
+        now_s = int(time.time())
         if database.path is None:
             size = run("SELECT pg_database_size(current_database())").scalar_one()
             return growth.Reading(now_s, size, None)

@@ -51,7 +51,9 @@ class PrivateSamples:
     ) -> None:
         """`quota_bytes` is the room for each other member; by default a quarter of the disk."""
         self._quota_bytes = quota_bytes
-        self._database, self._url, self._follower = database, database_url, follower
+        self._database = database
+        self._url = database_url
+        self._follower = follower
         self._lake = follower.lake
 
     async def run(self) -> NoReturn:
@@ -76,7 +78,8 @@ class PrivateSamples:
         follower = self._follower
         while True:
             await follower.tracker.wait_until_caught_up()
-            height, spent_s = follower.progress.height or 0, 0.0
+            height = follower.progress.height or 0
+            spent_s = 0.0
             with suppress(LedgerError):  # the follower reports a database that is down
                 rate, spent_s = await asyncio.to_thread(self._look)
                 if rate:
@@ -88,12 +91,14 @@ class PrivateSamples:
 
     def _look(self) -> tuple[float | None, float]:
         """Returns the rate of calls if the lake is needed, and the processor time of looking."""
-        member, began_s, rate = member_of(self._follower.identity), time.thread_time(), None
+        member = member_of(self._follower.identity)
+        began_s = time.thread_time()
+        rate = None
         with self._database.reading(None) as connection:
             state = StoredState(connection)
             records = (Collection.decode(raw) for _, raw in state.scan(COLLECTIONS))
             if paths.exists(self._lake.folder) or any(
-                is_holder(it.readers, member) for it in records
+                is_holder(record.readers, member) for record in records
             ):
                 rate = load_consortium(state).limits.max_requests_per_s * _RATE_SHARE
         return rate, time.thread_time() - began_s

@@ -27,7 +27,9 @@ class SqlRetention:
         self, database: Database, store: Store, tracker: Tracker, keep_us: int | None
     ) -> None:
         """Without `keep_us` the database gets all samples."""
-        self._database, self._store, self._tracker = database, store, tracker
+        self._database = database
+        self._store = store
+        self._tracker = tracker
         self._keep_us = keep_us
 
     async def run(self, every_seconds: float) -> NoReturn:
@@ -49,7 +51,8 @@ class SqlRetention:
 
     async def apply(self, now_us: int) -> None:
         """Does all that is due. A damaged day holds up no other; its error is raised at the end."""
-        from_us, has_more = 0 if self._keep_us is None else max(0, now_us - self._keep_us), True
+        from_us = 0 if self._keep_us is None else max(0, now_us - self._keep_us)
+        has_more = True
         while has_more:
             async with _resting():
                 has_more = await self._store.return_samples(from_us)
@@ -60,7 +63,8 @@ class SqlRetention:
         moves = await asyncio.to_thread(import_module, "twinledger.mirror.iceberg.moves")  # pyarrow
         damage = None
         for day in await asyncio.to_thread(moves.due_days, self._database, before_us):
-            steps, has_more = moves.moves_of(self._database, day), True
+            steps = moves.moves_of(self._database, day)
+            has_more = True
             try:
                 while has_more:
                     async with _resting():

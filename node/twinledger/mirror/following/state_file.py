@@ -32,7 +32,8 @@ class StateFile:
 
     def __init__(self, folder: Path, epoch: int) -> None:
         """A state of another epoch does not count, as a recovery may have cut its block off."""
-        self._folder, self._prefix = folder / "state-copy", f"{epoch}-"
+        self._folder = folder / "state-copy"
+        self._prefix = f"{epoch}-"
 
     @property
     def height(self) -> int | None:

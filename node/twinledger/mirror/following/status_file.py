@@ -69,11 +69,13 @@ class StatusFile:
         """Writes the report if it has changed, or the file was deleted; raises CONFIG_INVALID."""
         error = progress.error.summary[:_ERROR_LENGTH_MAX] if progress.error else None
         problems = (it.problem for it in (progress.lake, progress.tables, progress.episodes) if it)
-        briefs = (_brief(each, 2 * _ERROR_LENGTH_MAX) for each in problems)
+        briefs = (_brief(problem, 2 * _ERROR_LENGTH_MAX) for problem in problems)
         error = error or " ".join(filter(None, briefs)) or _brief(progress.retention_problem)
         triggers = triggers and replace(triggers, problem=_brief(triggers.problem))
         outputs = outputs and OutputReport(
-            tuple(replace(each, problem=_brief(each.problem)) for each in outputs.webhooks),
+            tuple(
+                replace(webhook, problem=_brief(webhook.problem)) for webhook in outputs.webhooks
+            ),
             _brief(outputs.file_problem, 2 * _ERROR_LENGTH_MAX),
             outputs.lost_lines,
             _brief(outputs.log_problem),
@@ -85,7 +87,9 @@ class StatusFile:
         )
         with errors_naming(self._path):
             if not os.fstat(self._descriptor).st_nlink and self._path.parent.is_dir():
-                deleted, self._descriptor, self._written = self._descriptor, self._open(), None
+                deleted = self._descriptor
+                self._descriptor = self._open()
+                self._written = None
                 os.close(deleted)
             if running != self._written:
                 os.pwrite(self._descriptor, json.dumps(asdict(running)).ljust(_SIZE).encode(), 0)

@@ -63,7 +63,9 @@ class Assembler:
             if header.height != self.next_height:
                 raise _unproven(f"block {self.next_height} was due and {header.height} came")
             blocks.append(Received(header, self._parts))
-            self.next_height, self._parts, self._bytes = header.height + 1, [], 0
+            self.next_height = header.height + 1
+            self._parts = []
+            self._bytes = 0
         return blocks
 
 
@@ -96,8 +98,10 @@ def verified(
 def _body(block: Received) -> Body | None:
     if not block.parts[0].HasField("body"):
         return None
-    header, body = block.header, block.parts[0].body
-    transactions, receipts = tuple(body.transactions), tuple(body.receipts)
+    header = block.header
+    body = block.parts[0].body
+    transactions = tuple(body.transactions)
+    receipts = tuple(body.receipts)
     if tree_hash(transactions) != header.transactions_root:
         raise _unproven(f"block {header.height} has other transactions")
     if not receipts_match(receipts, header.receipts_root):
@@ -147,7 +151,8 @@ def fork_since(epoch: int, proven: Proven) -> int | None:
     if (proven_epoch := epoch_of(proven.certificate.checkpoint.origin)) < epoch:
         detail = f"it is in epoch {proven_epoch}, which a recovery has ended"
         raise LedgerError(Code.HEAD_ROLLED_BACK, detail)
-    forks, recovery = [], proven.recovery
+    forks = []
+    recovery = proven.recovery
     # A bundle contains only the newest recovery; earlier ones are inside that one's proof.
     while recovery is not None and recovery.epoch > epoch:
         forks.append(recovery.fork.height)

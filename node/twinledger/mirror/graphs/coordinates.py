@@ -66,8 +66,12 @@ def source_in(values: Mapping[str, CanonicalValue]) -> Source | None:
     candidates = list[Source]()
     for key in sorted(values, key=preference):
         candidates += [Source((key,), _unpacked(values[key])[2]), *_paired(key, names)]
-    valid = (each for each in candidates if each.point([values[key] for key in each.keys]))
-    return max(valid, key=lambda each: each.geographic, default=None)
+    valid = (
+        candidate
+        for candidate in candidates
+        if candidate.point([values[key] for key in candidate.keys])
+    )
+    return max(valid, key=lambda source: source.geographic, default=None)
 
 
 def preference(key: str) -> tuple[bool, int, bool, str]:
@@ -90,16 +94,18 @@ def sources(view: View, quantities: Sequence[Quantity], where: Filter = EVERY_TW
 
     The quantities of the most twins come first, so that one twin's names crowd out no others.
     """
-    ordered = sorted(quantities, key=lambda each: preference(each.key))
+    ordered = sorted(quantities, key=lambda quantity: preference(quantity.key))
     chosen = {*islice(_sources(view, quantities, where), _SOURCES_MAX)}
     chosen.update(islice(_sources(view, ordered, where), 1))
     return sorted(chosen, key=lambda source: preference(source.keys[0]))
 
 
 def _sources(view: View, quantities: Sequence[Quantity], where: Filter) -> Iterator[Source]:
-    numbers = {each.key.lower(): each.key for each in reversed(quantities) if each.numeric}
-    others = [each.key for each in quantities if not each.numeric][:_EXAMINED_MAX]
-    for key in (each.key for each in quantities):
+    numbers = {
+        quantity.key.lower(): quantity.key for quantity in reversed(quantities) if quantity.numeric
+    }
+    others = [quantity.key for quantity in quantities if not quantity.numeric][:_EXAMINED_MAX]
+    for key in (quantity.key for quantity in quantities):
         if key not in others:
             yield from _paired(key, numbers)
             continue
@@ -134,7 +140,8 @@ def _unpacked(value: CanonicalValue) -> tuple[CanonicalValue, CanonicalValue, bo
 
 
 def _point(x: CanonicalValue, y: CanonicalValue, geographic: bool) -> Point | None:
-    first, second = number_in(x), number_in(y)
+    first = number_in(x)
+    second = number_in(y)
     if first is None or second is None:
         return None
     x_max, y_max = (LONGITUDE_MAX, LATITUDE_MAX) if geographic else (_FARTHEST, _FARTHEST)

@@ -119,11 +119,12 @@ def picture(graph: Graph, address_of: Callable[[str], str] | None = None) -> str
     names = [name for name, _ in Counter(links.values()).most_common()]
     key = names if len(names) <= len(_STROKES) else [*names[: len(_STROKES) - 1], "others"]
     sentences = [] if address_of else [*picture_notes(graph), *_warnings(graph)]
-    notes = [line for each in sentences for line in textwrap.wrap(each, _NOTE_LENGTH)]
+    notes = [line for sentence in sentences for line in textwrap.wrap(sentence, _NOTE_LENGTH)]
     sheet = _Sheet.of(arranged, top=_LINE_HEIGHT * (len(notes) + len(key)))
     root = _root(graph, max(sheet.width, _NOTE_WIDTH if notes else _KEY_WIDTH), sheet.height)
     for number, text in enumerate((*notes, *(printable(name, _LABEL_LENGTH) for name in key))):
-        y, is_key = _MARGIN + _LINE_HEIGHT * number, number >= len(notes)
+        y = _MARGIN + _LINE_HEIGHT * number
+        is_key = number >= len(notes)
         if is_key:
             _draw_arrow(root, f"M{_MARGIN} {y}h32", number - len(notes))
         _add(root, "text", x=_MARGIN + (40 if is_key else 0), y=y + 4, fill=_GREY).text = text
@@ -150,17 +151,17 @@ def picture_notes(graph: Graph) -> list[str]:
 
 
 def _warnings(graph: Graph) -> list[str]:
-    return [printable(each, _WARNING_LENGTH_MAX) for each in graph.warnings]
+    return [printable(warning, _WARNING_LENGTH_MAX) for warning in graph.warnings]
 
 
 def _links(graph: Graph) -> dict[Link, str]:
     """Returns the names of the relationships from each twin of the picture to each other."""
     drawn = {twin.id for twin in graph.twins[:PICTURE_TWINS_MAX]}
     links: dict[Link, str] = {}
-    for each in graph.relationships:
-        if each.source_id in drawn and each.target_id in drawn:
-            link = each.source_id, each.target_id
-            name = relationship_name(each.name)
+    for relationship in graph.relationships:
+        if relationship.source_id in drawn and relationship.target_id in drawn:
+            link = relationship.source_id, relationship.target_id
+            name = relationship_name(relationship.name)
             links[link] = f"{links[link]}, {name}" if link in links else name
     return links
 
@@ -186,8 +187,10 @@ class _Sheet:
         in_rows = along * (box[0] + 12) <= max(across * (box[0] + 64), _NOTE_WIDTH)
         steps = (box[0] + 12, box[1] + 28) if in_rows else (box[0] + 64, box[1] + 8)
         columns, rows = (along, across) if in_rows else (across, along)
-        x, y = _MARGIN + box[0] / 2, _MARGIN + box[1] / 2
-        width, height = 2 * x + columns * steps[0], top + 2 * y + rows * steps[1]
+        x = _MARGIN + box[0] / 2
+        y = _MARGIN + box[1] / 2
+        width = 2 * x + columns * steps[0]
+        height = top + 2 * y + rows * steps[1]
         return cls(in_rows, box, steps, (x, top + y), width + 8, height + 8)
 
     def pixel(self, point: Point, aside: float = 0, ahead: float = 0) -> Point:
@@ -201,7 +204,8 @@ class _Sheet:
         def at(point: Point, aside: float, ahead: float) -> str:
             return "{:.0f},{:.0f}".format(*self.pixel(point, aside, ahead))
 
-        first, last = route[0], route[-1]
+        first = route[0]
+        last = route[-1]
         half, step = (pair[1 if self.in_rows else 0] for pair in (self.box, self.steps))
         half /= 2
         if first[1] == last[1]:
@@ -209,7 +213,8 @@ class _Sheet:
             return f"M{at(first, -8, half)}C{bend} {at(last, 8, half)}"
         # An arrow against the flow runs beside the one that it may answer.
         sign, aside = (1, 0) if last[1] > first[1] else (-1, 8)
-        edge, middle = sign * half, sign * step / 2
+        edge = sign * half
+        middle = sign * step / 2
         path = f"M{at(first, aside, edge)}"
         for start, end in pairwise(route):
             if start != first:

@@ -63,7 +63,8 @@ def layered(layers: Mapping[str, int], links: Iterable[Link]) -> Layered:
     A link gets a narrow lane in each layer that it crosses. Sweeping down and up, twins and lanes
     move towards the mean of their neighbours in the layer behind them.
     """
-    layer_of, paths = dict(layers), dict[Link, list[str]]()
+    layer_of = dict(layers)
+    paths = dict[Link, list[str]]()
     neighbours = defaultdict[str, list[str]](list)
     for source, target in links:
         crossed = range(
@@ -90,7 +91,8 @@ def layered(layers: Mapping[str, int], links: Iterable[Link]) -> Layered:
                 behind = [along[n] for n in neighbours[each] if (layer - layer_of[n]) * sign > 0]
                 wishes[each] = fmean(behind or [along[each]])
             along.update(_spread(wishes, rows[layer], width))
-    left, top = min(along.values(), default=0), min(rows, default=0)
+    left = min(along.values(), default=0)
+    top = min(rows, default=0)
     points: dict[str, Point] = {
         each: (along[each] - left, layer - top) for each, layer in layer_of.items()
     }
@@ -108,10 +110,12 @@ def _spread(
     # Their shifts from the packed row must never fall from left to right: pool adjacent violators.
     pools: list[tuple[float, int]] = []
     for each in ordered:
-        total, count = wishes[each] - packed[each], 1
+        total = wishes[each] - packed[each]
+        count = 1
         while pools and pools[-1][0] / pools[-1][1] > total / count:
             previous = pools.pop()
-            total, count = total + previous[0], count + previous[1]
+            total = total + previous[0]
+            count = count + previous[1]
         pools.append((total, count))
     slack = width - sum(sizes.values())
     shifts = [min(max(total / count, 0), slack) for total, count in pools for _ in range(count)]
@@ -133,10 +137,13 @@ def radial(twins: Sequence[str], links: Iterable[Link]) -> dict[str, Point]:
     left = top = height = 0.0
     for picture, side in zip(pictures, sides, strict=True):
         if left and left + side > width:
-            left, top, height = 0, top + height, 0
+            left = 0
+            top = top + height
+            height = 0
         for twin, (x, y) in picture.items():
             points[twin] = (left + side / 2 + x, -(top + side / 2 + y))
-        left, height = left + side, max(height, side)
+        left = left + side
+        height = max(height, side)
     return points
 
 
@@ -149,7 +156,9 @@ def _rings(network: "nx.Graph[str]", centre: str) -> dict[str, Point]:
     leaves: dict[str, int] = {}
     for ring in reversed(rings):
         leaves.update({t: sum(leaves[child] for child in children.get(t, ())) or 1 for t in ring})
-    points, first_leaf, radius = {}, {centre: 0}, 0.0
+    points = {}
+    first_leaf = {centre: 0}
+    radius = 0.0
     for depth, ring in enumerate(rings):
         radius = max(radius + 1, len(ring) / math.tau) if depth else 0
         for twin in ring:

@@ -160,7 +160,8 @@ class Search:
 
     def _take(self, edges: Iterable[Edge], depth: int) -> list[str]:
         """Adds relationships until a limit is reached. Returns the twins that are new."""
-        depths, level = self.depths, list[str]()
+        depths = self.depths
+        level = list[str]()
         for edge in edges:
             if len(self.edges) >= answers.RELATIONSHIPS_MAX and edge not in self.edges:
                 self.cut = Cut.RELATIONSHIPS
@@ -222,7 +223,9 @@ class Search:
 
     def _current(self) -> Select[Any, Any, Any]:
         """Returns the query for the relationships that count and still exist."""
-        source, name, target = _TABLE.c.source_id, _TABLE.c.name, _TABLE.c.target_id
+        source = _TABLE.c.source_id
+        name = _TABLE.c.name
+        target = _TABLE.c.target_id
         query = select(source, name, target).where(*self._counts(source, link_key(_TABLE), target))
         if self.scope.skip_retired:
             query = query.where(~self._is_retired(source), ~self._is_retired(target))

@@ -128,7 +128,8 @@ def draw(view: View, where: Filter = EVERY_TWIN, first: Sequence[str] = ()) -> M
     `first` are matching twins that a map with too many leaves out last.
     """
     where = replace(where, retired=bool(where.retired))
-    quantities, span = facets.most_held(view), facets.span(view)
+    quantities = facets.most_held(view)
+    span = facets.span(view)
     every_source = coordinates.sources(view, quantities, where)
     sources, dots = _placed(view, where, every_source)
     dots |= positions(view, sources, first, None) if first else {}
@@ -149,7 +150,7 @@ def draw(view: View, where: Filter = EVERY_TWIN, first: Sequence[str] = ()) -> M
     dots = {twin: dots[twin] for twin in ids} if dots else layout.radial(ids, links)
     earlier = [positions(view, sources, ids, time_us) for time_us in _moments(span)]
     used = {key for source in every_source for key in source.keys}
-    colours = [each for each in quantities if each.numeric and each.key not in used]
+    colours = [quantity for quantity in quantities if quantity.numeric and quantity.key not in used]
     return Map(
         dots,
         lines,
@@ -160,7 +161,7 @@ def draw(view: View, where: Filter = EVERY_TWIN, first: Sequence[str] = ()) -> M
         any(point != dots[twin] for each in earlier for twin, point in each.items()),
         max(0, total - len(dots) - len(lines)),
         cut,
-        tuple(sorted(colours, key=lambda each: each.key)),
+        tuple(sorted(colours, key=lambda quantity: quantity.key)),
         span,
         bool(where.retired),
         warnings.of_filter(view, where, is_empty=not total) + gaps.extra_warnings(view),
@@ -169,8 +170,9 @@ def draw(view: View, where: Filter = EVERY_TWIN, first: Sequence[str] = ()) -> M
 
 def of_route(route: Route) -> Map:
     """Returns a map of one twin, with room for its route."""
-    points = [each.point for each in route.fixes]
-    dots, models = {route.twin_id: points[-1]}, {route.twin_id: route.model}
+    points = [fix.point for fix in route.fixes]
+    dots = {route.twin_id: points[-1]}
+    models = {route.twin_id: route.model}
     extent = _extent(points)
     return Map(dots, {}, (), models, (route.source,), extent, False, 0, False, (), None, False, ())
 
@@ -195,7 +197,8 @@ def _lines(search: Search, dots: Collection[str], models: Mapping[str, str]) -> 
     A gateway that happens to read two sensors does not lie between them. So unless one relationship
     arrives and the other leaves, no twin of the same model may have more than two like them.
     """
-    before, after = defaultdict[str, set[str]](set), defaultdict[str, set[str]](set)
+    before = defaultdict[str, set[str]](set)
+    after = defaultdict[str, set[str]](set)
     for source, _, target in search.edges:
         if source not in dots:
             after[source].add(target)
@@ -221,7 +224,7 @@ def _extent(points: Sequence[Point]) -> tuple[Point, Point]:
     (left, bottom), (right, top) = _corners(points, math.ceil(len(points) * _OUTLIERS))
     reach = _FAR * max(right - left, top - bottom)
     near = (left - reach, bottom - reach), (right + reach, top + reach)
-    return _corners([each for each in points if _is_inside(each, near)]) if reach else corners
+    return _corners([point for point in points if _is_inside(point, near)]) if reach else corners
 
 
 def _corners(points: Sequence[Point], skipped: int = 0) -> tuple[Point, Point]:
@@ -246,7 +249,8 @@ def positions(
     view: View, sources: Sequence[Source], twin_ids: Sequence[str], time_us: int | None
 ) -> dict[str, Point]:
     """Returns where twins were at a time. Before its first position, a twin has no other."""
-    points, rest = dict[str, Point](), twin_ids
+    points = dict[str, Point]()
+    rest = twin_ids
     for source in sources:
         read = partial(source.read, view, EVERY_TWIN, DOTS_MAX, rest)
         points |= read(time_us) if rest else {}
@@ -268,12 +272,13 @@ def _measured(
     view: View, key: str, twin_ids: Sequence[str], time_us: int | None
 ) -> dict[str, tuple[float, str]]:
     """Returns each twin's number at a time, with the unit in which it was written."""
-    values, result = twins.values_at(view, key, time_us=time_us, twin_ids=twin_ids), {}
+    values = twins.values_at(view, key, time_us=time_us, twin_ids=twin_ids)
+    result = {}
     by_twin = view.once(("eras", key, *values), lambda: units.eras_by_twin(view, [*values], key))
-    for twin, each in values.items():
-        if (number := number_in(each.value)) is not None:
+    for twin, point in values.items():
+        if (number := number_in(point.value)) is not None:
             eras = by_twin.get(twin) or units.eras_of(view, twin, key)
-            result[twin] = number, units.unit_at(eras, each.version, each.segment_height)
+            result[twin] = number, units.unit_at(eras, point.version, point.segment_height)
     return result
 
 
@@ -332,9 +337,11 @@ def _unit_warnings(used: Collection[str], unit: str) -> Iterator[str]:
 def _round_ends(seen: Sequence[float], *, is_whole: bool) -> tuple[float, float]:
     """Returns round numbers below and above nearly all of some ascending ones."""
     skipped = int(len(seen) * _OUTLIERS) if len(seen) >= _MANY else 0
-    low, high = seen[skipped], seen[-1 - skipped]
+    low = seen[skipped]
+    high = seen[-1 - skipped]
     if math.isclose(low, high, abs_tol=1 / _LARGEST):
-        low, high = seen[0], seen[-1]
+        low = seen[0]
+        high = seen[-1]
     if math.isclose(low, high, abs_tol=1 / _LARGEST):
         high = low + (1 if is_whole else max(1, abs(low) / 10))
     step = 10.0 ** math.floor(math.log10((high - low) / 2))

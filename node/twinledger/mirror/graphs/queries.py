@@ -92,8 +92,10 @@ def _unsupplied(view: View, scope: Scope, twin_ids: set[str]) -> tuple[set[str],
     if search.spread(sorted(twin_ids), Direction.UP).cut:
         text = "too much lies upstream to tell if only retired twins supply their other suppliers"
         return set(), (f"Twins may be missing: {text}.",)
-    upstream, retired = _network_of(search), search.retired([*search.depths])
-    affected, parts = _reached(upstream, retired), nx.condensation(nx.DiGraph(upstream))
+    upstream = _network_of(search)
+    retired = search.retired([*search.depths])
+    affected = _reached(upstream, retired)
+    parts = nx.condensation(nx.DiGraph(upstream))
     closed = (
         parts.nodes[component]["members"] for component, entering in parts.in_degree if not entering
     )
@@ -186,7 +188,9 @@ def parts(view: View, twin_id: str, scope: Scope = _EVERYTHING, *, reverse: bool
     network = _network_of(search)
     if reverse:
         network = network.reverse(copy=False)
-    lines, listed, pending = list[Part](), set[str](), [(twin_id, 0)]
+    lines = list[Part]()
+    listed = set[str]()
+    pending = [(twin_id, 0)]
     while pending:
         part, depth = pending.pop()
         lines.append(Part(part, depth, len(network.pred[part]), repeated=part in listed))

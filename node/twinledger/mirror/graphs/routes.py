@@ -46,18 +46,18 @@ class Route:
     @property
     def fixes(self) -> list[Fix]:
         """All its positions."""
-        return [each for stretch in self.stretches for each in stretch]
+        return [fix for stretch in self.stretches for fix in stretch]
 
     @property
     def is_moving(self) -> bool:
         """Whether any two positions differ."""
-        return len({each.point for each in self.fixes}) > 1
+        return len({fix.point for fix in self.fixes}) > 1
 
 
 def of_twin(view: View, twin_id: str) -> Route | None:
     """Returns a twin's route; None if it has no position. Raises TWIN_NOT_FOUND."""
     twin = twins.get(view, twin_id)
-    source = coordinates.source_in({key: each.value for key, each in twin.values.items()})
+    source = coordinates.source_in({key: value.value for key, value in twin.values.items()})
     if source is None:
         return None
     since_us = [plots.time_of_recent(view, twin_id, key, POSITIONS_MAX) for key in source.keys]
@@ -73,20 +73,23 @@ def of_twin(view: View, twin_id: str) -> Route | None:
         last = stretches[-1][-1] if stretches else None
         if (
             last is None
-            or any(last.time_us < each <= fix.time_us for each in gaps_us)
+            or any(last.time_us < gap_us <= fix.time_us for gap_us in gaps_us)
             or (source.geographic and abs(fix.point[0] - last.point[0]) > _HALF_TURN)
         ):
             stretches.append([])
         stretches[-1].append(fix)
     if not stretches:
         return None
-    is_cut, has_gaps = from_us is not None, any(page.gaps for page in pages)
+    is_cut = from_us is not None
+    has_gaps = any(page.gaps for page in pages)
     return Route(twin.id, twin.model, source, tuple(map(tuple, stretches)), is_cut, has_gaps)
 
 
 def _fixes(source: Source, pages: list[Page[Sample]]) -> Iterator[Fix]:
     """Yields a position for each time. Of two coordinates, each holds until its next value."""
-    values = [(it.time_us, n, it.value) for n, page in enumerate(pages) for it in page.items]
+    values = [
+        (sample.time_us, n, sample.value) for n, page in enumerate(pages) for sample in page.items
+    ]
     present: dict[int, CanonicalValue] = {}
     for time_us, at_once in groupby(sorted(values, key=itemgetter(0)), itemgetter(0)):
         present |= {n: value for _, n, value in at_once}

@@ -81,24 +81,25 @@ def check_tables(
         store = open_store(_state(connection).location)
     marker = ownership.read_marker(store)  # first, or a new commit would look like a stranger's
     with database.reading(None) as connection:
-        state, listed = _state(connection), lake_index.read_files(connection)
+        state = _state(connection)
+        listed = lake_index.read_files(connection)
         catalog = lake_index.read_catalog(connection)
     ownership.require_own(store, state, marker)
     check = _Check(database, state)
     for name in TABLES:
-        own = [each.name for each in listed if each.table_name == name]
+        own = [lake_file.name for lake_file in listed if lake_file.table_name == name]
         if own or name in catalog:
             check.metadata(name, catalog.get(name, name), own)
     runs: dict[str, list[LakeFile]] = {}
-    for file in (each for each in listed if each.table_name in PRIVATE):
+    for file in (lake_file for lake_file in listed if lake_file.table_name in PRIVATE):
         runs.setdefault(file.run, []).append(file)
     link = LakeLink.load(mirror_folder)
     if link:
         check.note_waiting(runs.keys(), mirror_folder, link, heights)
     for run in (each for each in runs.values() if each[0].first_height in heights):
         check.private(run, mirror_folder, link)
-    check.public([each for each in listed if each.table_name in PUBLIC], heights)
-    damaged = [each._replace(damaged=True) for each in check.damaged]
+    check.public([lake_file for lake_file in listed if lake_file.table_name in PUBLIC], heights)
+    damaged = [lake_file._replace(damaged=True) for lake_file in check.damaged]
     return check.result, Commit(state, check.after, damaged, (), dict.fromkeys(check.rewritten))
 
 
@@ -116,16 +117,19 @@ def _overtaken() -> LedgerError:
 class _Check:
     def __init__(self, database: Database, state: LakeState) -> None:
         self.result = TablesCheck(state.public_height, state.private_height)
-        self.store, self.after = open_store(state.location), state
+        self.store = open_store(state.location)
+        self.after = state
         self.damaged: set[LakeFile] = set()
         self.rewritten: set[str] = set()
         self._database, self._state = database, state
         self._names: Names = {}
-        self._key, self._sums = secrets.token_bytes(16), Counter[tuple[str, int]]()
+        self._key = secrets.token_bytes(16)
+        self._sums = Counter[tuple[str, int]]()
 
     def metadata(self, name: str, address: str, expected: list[str]) -> None:
         """Follows the catalogue and the hint, as other engines do."""
-        table, problem = Table(self.store, name, self._state.lake_id), None
+        table = Table(self.store, name, self._state.lake_id)
+        problem = None
         try:
             table.load(address)
             if sorted(table.data_files()) != sorted(expected):
@@ -158,7 +162,8 @@ class _Check:
 
     def private(self, run: list[LakeFile], mirror_folder: Path, link: LakeLink | None) -> None:
         """Compares a run with the file that it was made of."""
-        stored, count = list(map(self._fetched, run)), sum(each.row_count for each in run)
+        stored = list(map(self._fetched, run))
+        count = sum(file.row_count for file in run)
         if self.damaged.intersection(run):
             return
         if link:
@@ -173,12 +178,13 @@ class _Check:
                 slot for each in stored for it in each for slot in it["slot"].unique().to_pylist()
             }
             bindings = filter(None, map(partial(find_binding, QuickState(connection)), slots))
-            self.result.erased_files += len(run) * any(each.erased for _, _, each in bindings)
+            self.result.erased_files += len(run) * any(binding.erased for _, _, binding in bindings)
         self.result.uncompared_rows += count
 
     def public(self, listed: list[LakeFile], heights: range) -> None:
         """Compares each day's rows of some heights with the blocks, by a keyed sum."""
-        height, column = self._state.public_height, pc.field("height")
+        height = self._state.public_height
+        column = pc.field("height")
         for file in listed:
             if file.first_height < heights.stop and file.last_height >= heights.start:
                 for group in self._fetched(file):
@@ -194,7 +200,7 @@ class _Check:
                 rows, left = public_rows.recorded(connection, left)
                 self._add(PUBLIC_SAMPLES, public_rows.at_height(connection, rows, height), -1)
         differing = {key for key, difference in self._sums.items() if difference}
-        for name, day in sorted(differing - {each[:2] for each in self.damaged}):
+        for name, day in sorted(differing - {lake_file[:2] for lake_file in self.damaged}):
             text = str(date(1970, 1, 1) + timedelta(day))
             self.result.findings.append(Finding(name, text, "differs from the stored blocks"))
             # The index itself is wrong, so nothing says which blocks the day needs.
@@ -229,8 +235,10 @@ class _Check:
 
 def _are_equal(one: Iterator[pa.Table], other: Iterator[pa.Table]) -> bool:
     """Returns whether two sequences have the same rows, however these are divided."""
-    one, other = filter(len, one), filter(len, other)
-    left, right = next(one, None), next(other, None)
+    one = filter(len, one)
+    other = filter(len, other)
+    left = next(one, None)
+    right = next(other, None)
     while left is not None and right is not None:
         count = min(len(left), len(right))
         if not left[:count].equals(right[:count].cast(left.schema)):

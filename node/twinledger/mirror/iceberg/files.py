@@ -44,7 +44,8 @@ _PART: Final = struct.Struct(">QQQ16s")
 
 def stored_schema(table_name: str) -> pa.Schema:
     """Returns the columns of a table's files, with Iceberg's ids."""
-    fields, schema = [], _schema(table_name)
+    fields = []
+    schema = _schema(table_name)
     middle = (name for name in schema.names if name not in _FIRST + _LAST)
     for number, name in enumerate((*_FIRST, *middle, *_LAST), 1):
         is_time = name == "time_us"
@@ -61,7 +62,8 @@ def encode(
     table_name: str, day: int, tables: Iterable[pa.Table], run: str = "", *, divides: bool = True
 ) -> Iterator[tuple[LakeFile, bytes]]:
     """Yields the files of a run, each with its content; none if there is no row."""
-    groups, run = row_groups(tables), run or secrets.token_hex(8)
+    groups = row_groups(tables)
+    run = run or secrets.token_hex(8)
     for position, first in enumerate(groups):
         file, content = _encode(table_name, day, first, groups, divides)
         yield file._replace(run=run, position=position), content
@@ -77,10 +79,11 @@ def _encode(
     table_name: str, day: int, head: pa.Table, rest: Iterable[pa.Table], divides: bool
 ) -> tuple[LakeFile, bytes]:
     schema = pa.schema(
-        each.with_type(head[each.name].type) if each.name in LABELS else each
-        for each in stored_schema(table_name)
+        field.with_type(head[field.name].type) if field.name in LABELS else field
+        for field in stored_schema(table_name)
     )
-    output, rows = io.BytesIO(), 0
+    output = io.BytesIO()
+    rows = 0
     bounds: dict[str, list[Any]] = {name: [] for name in _BOUNDED}
     ends: list[Any] = []
     options = writer_options(head.rename_columns({"time_us": "time"}), _INTEGERS, "time")
@@ -96,12 +99,15 @@ def _encode(
             ends.append((output.tell(), *bounds["slot"][-2:]))
             if divides and (len(ends) > FILE_GROUPS or output.tell() > _FILE_BYTES):
                 break
-    content, parts, start = output.getvalue(), b"", 0
+    content = output.getvalue()
+    parts = b""
+    start = 0
     for end, first, last in (*ends, (len(content), 0, INT_MAX)) if table_name in PUBLIC else ():
         parts += _PART.pack(end, first, last, sha256(content[start:end]).digest())
         start = end
     if table_name not in PUBLIC:  # SQL users see the index, and a size can tell true from false
-        content, times = _padded(content), bounds["time_us"]
+        content = _padded(content)
+        times = bounds["time_us"]
         times += [min(times) // HOUR_US * HOUR_US, (max(times) // HOUR_US + 1) * HOUR_US - 1]
     ranges = (extreme(seen) for seen in bounds.values() for extreme in (min, max))
     digest = sha256(content).hexdigest()
@@ -128,7 +134,8 @@ def read_whole(store: Store, file: LakeFile) -> Iterator[pa.Table]:
     content = store.get(file.name, 0, file.size + 1)
     if content is None or sha256(content).hexdigest() != file.digest:
         raise FileDamagedError(file, content)
-    source, names = parquet.ParquetFile(pa.BufferReader(content)), _schema(file.table_name).names
+    source = parquet.ParquetFile(pa.BufferReader(content))
+    names = _schema(file.table_name).names
     return (_group(source, number, names) for number in range(source.num_row_groups))
 
 

@@ -44,13 +44,13 @@ def labels(
     names = list(map(name_of, coded.dictionary.to_pylist()))
     eras = _eras(connection, names, clock)
 
-    units = spread([each[0][1] for each in eras], coded)
+    units = spread([era[0][1] for era in eras], coded)
     for number in range(1, max(map(len, eras), default=0)):
-        starts, later = zip(*(each[min(number, len(each) - 1)] for each in eras), strict=True)
+        starts, later = zip(*(era[min(number, len(era) - 1)] for era in eras), strict=True)
         has_begun = pc.less(pa.array(starts, pa.int64()).take(coded.indices), moments)
         choices = (each.dictionary_decode() for each in (spread(later, coded), units))
         units = pc.if_else(has_begun, *choices).dictionary_encode()
-    return [*(spread([each[part] for each in names], coded) for part in (0, 1)), units]
+    return [*(spread([name[part] for name in names], coded) for part in (0, 1)), units]
 
 
 def spread(texts: Iterable[str | None], coded: Any) -> Any:
@@ -62,7 +62,8 @@ def _eras(
     connection: Connection, names: Sequence[tuple[str, str]], clock: str
 ) -> list[list[tuple[int, str | None]]]:
     """Returns for each series its units, with the moment after which each counts."""
-    change, twins = schema.changes.c, sorted({twin for twin, _ in names})
+    change = schema.changes.c
+    twins = sorted({twin for twin, _ in names})
     query = select(change.twin_id, change[clock], change.text).where(change.key == "model")
     history = defaultdict[str, list[tuple[int, str]]](list)
     for start in range(0, len(twins), _TWINS_AT_ONCE):
@@ -70,7 +71,7 @@ def _eras(
         for twin, moment, model in connection.execute(some.order_by(change.version)):
             history[twin].append((moment, model))
     models = _Models(connection)
-    parts = cache(lambda model: {it.path: it for it in describing.all_parts(model, models)})
+    parts = cache(lambda model: {part.path: part for part in describing.all_parts(model, models)})
     unit = cache(lambda model, series: describing.unit_at(parts(model), series) or None)
     return [
         [(moment, unit(model, series)) for moment, model in history[twin]] or [(0, None)]

@@ -52,7 +52,9 @@ class _Blob(InputFile, OutputFile):
     """A file in memory. Its location ends with its digest."""
 
     def __init__(self, prefix: str, suffix: str = ".avro", content: bytes = b"") -> None:
-        self._prefix, self._suffix, self.buffer = prefix, suffix, _Buffer(content)
+        self._prefix = prefix
+        self._suffix = suffix
+        self.buffer = _Buffer(content)
 
     @property
     def location(self) -> str:
@@ -82,7 +84,8 @@ class _CheckedFiles(FileIO):
         self._store = store
 
     def new_input(self, location: str) -> _Blob:
-        name, content = location.removeprefix(f"{self._store.url}/"), None
+        name = location.removeprefix(f"{self._store.url}/")
+        content = None
         if re.fullmatch(r"\w+/metadata/\w[\w.-]+", name):
             content = self._store.get(name, 0, _FILE_BYTES_MAX)
         if content is None or _digest(content) not in name:
@@ -105,7 +108,8 @@ class Table:
 
     def __init__(self, store: Store, name: str, lake_id: str) -> None:
         self.address: str | None = None
-        self._store, self._files = store, _CheckedFiles(store)
+        self._store = store
+        self._files = _CheckedFiles(store)
         self._folder = f"{store.url}/{name}/metadata"
         self._hint = f"{name}/metadata/version-hint.text"
         self._manifests: list[ManifestFile] = []
@@ -129,7 +133,7 @@ class Table:
     @property
     def own_files(self) -> set[str]:
         """The names of the metadata files that a reader of the newest snapshot needs."""
-        listing = (each.manifest_list for each in self._metadata.snapshots[-1:])
+        listing = (snapshot.manifest_list for snapshot in self._metadata.snapshots[-1:])
         addresses = [self.address, *listing, *(each.manifest_path for each in self._manifests)]
         return {self._hint, *map(self._name, filter(None, addresses))}
 
@@ -142,9 +146,10 @@ class Table:
     def is_current(self, summary: Mapping[str, str], since_ms: int) -> bool:
         """Returns whether it has a summary, and no snapshot that was replaced before a time."""
         snapshots = self._metadata.snapshots
-        if not snapshots or any(each.timestamp_ms < since_ms for each in snapshots[1:]):
+        if not snapshots or any(snapshot.timestamp_ms < since_ms for snapshot in snapshots[1:]):
             return False
-        is_purge, own = since_ms > snapshots[-1].timestamp_ms, snapshots[-1].summary
+        is_purge = since_ms > snapshots[-1].timestamp_ms
+        own = snapshots[-1].summary
         if is_purge and not snapshots[1:] and any(it.deleted_files_count for it in self._manifests):
             return False
         return own is not None and all(own[key] == text for key, text in summary.items())
@@ -160,16 +165,17 @@ class Table:
         """Stores a snapshot of all these files, and forgets those replaced before a time."""
         parent = self._metadata.current_snapshot_id
         if since_ms > revision:  # no manifest may go on describing an erased file
-            self._manifests, removed = [], ()
+            self._manifests = []
+            removed = ()
         self._write_manifests(files, removed, revision)
         listing = _Blob(f"{self._folder}/snap-{revision}")
         with manifest.write_manifest_list(2, listing, revision, parent, revision, "deflate") as it:
             it.add_manifests(self._manifests)
         figures = {
-            "added-data-files": str(sum(each.revision == revision for each in files)),
+            "added-data-files": str(sum(file.revision == revision for file in files)),
             "total-data-files": str(len(files)),
-            "total-records": str(sum(each.row_count for each in files)),
-            "total-files-size": str(sum(each.size for each in files)),
+            "total-records": str(sum(file.row_count for file in files)),
+            "total-files-size": str(sum(file.size for file in files)),
         }
         ids = dict.fromkeys(("snapshot-id", "sequence-number", "timestamp-ms"), revision)
         fields = {"parent-snapshot-id": parent, "schema-id": 0, "summary": {**figures, **summary}}

@@ -43,7 +43,8 @@ class DueDay(NamedTuple):
 
 def due_days(database: Database, before_us: int) -> list[DueDay]:
     """Returns the due days that end by a time, the oldest first."""
-    day, from_us = schema.moved_days.c, FILES.day * DAY_US
+    day = schema.moved_days.c
+    from_us = FILES.day * DAY_US
     examined = select(day.height).where(day.from_us == from_us).scalar_subquery()
     is_new = FILES.height > func.coalesce(examined, UNEXAMINED)
     ends = func.min(FILES.first_slot), func.max(FILES.last_slot), func.max(FILES.height)
@@ -61,7 +62,8 @@ def moves_of(database: Database, day: DueDay) -> Iterator[Move]:
     Raises:
         LedgerError: LAKE_UNAVAILABLE or LAKE_DAMAGED.
     """
-    start, cached = (day.first_slot, day.from_us), dict[Hashable, Any]()
+    start = (day.first_slot, day.from_us)
+    cached = dict[Hashable, Any]()
     while start[0] <= day.last_slot:
         with database.reading(None) as connection:
             newest = connection.execute(_NEWEST).first()
@@ -81,7 +83,9 @@ def _choose(
     connection: Connection, day: DueDay, start: tuple[int, int]
 ) -> tuple[list[list[SampleRow]], tuple[int, int]]:
     """Returns the rows of the stretches from a series and a time on, and where to continue."""
-    chosen, count, limit = list[list[SampleRow]](), 0, moved_samples.STEP_SAMPLES
+    chosen = list[list[SampleRow]]()
+    count = 0
+    limit = moved_samples.STEP_SAMPLES
     series_id = day.last_slot
     for series_id, *name in query_rows(connection, _SERIES, (start[0], day.last_slot)):
         period = start[1] if series_id == start[0] else day.from_us, day.from_us + DAY_US

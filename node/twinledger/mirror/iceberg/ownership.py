@@ -111,5 +111,6 @@ def _taken(
 ) -> LedgerError:
     problem = f"{store.url} {why}"
     remedy = "If this mirror replaces the one that made it, stop it and run its command adopt-lake."
-    detail, message = f"{problem}. {remedy}", f"{problem}."
+    detail = f"{problem}. {remedy}"
+    message = f"{problem}."
     return LedgerError(Code.DATABASE_FOREIGN, detail, message=message, next_step=remedy)

@@ -52,7 +52,9 @@ class PrivateRows:
     """The mirror's own lake at one moment. It holds up erasures, so never wait for a store."""
 
     def __init__(self, manifest: Manifest, connection: Connection, names: Names) -> None:
-        self.manifest, self.connection, self._names = manifest, connection, names
+        self.manifest = manifest
+        self.connection = connection
+        self._names = names
         self._state = QuickState(connection)
         self._collection = cache(partial(find_collection, self._state))
 
@@ -60,19 +62,20 @@ class PrivateRows:
         """Returns the first day of each collection that has not expired."""
         ids = self.manifest.run("SELECT collection FROM collections")
         records = filter(None, (self._collection(each) for (each,) in ids))
-        return {each.id: first_kept_day(each.keep_days, now_us) for each in records}
+        return {record.id: first_kept_day(record.keep_days, now_us) for record in records}
 
     def sources(self, day: int, first_days: dict[str, int], secret: str) -> dict[str, Source]:
         """Returns a day's sources by the names of their runs, which change with their rows."""
         listed = self.manifest.files("kind IN (?, ?) AND day = ?", *[*Kind][:2], day)
         files = [each for each in listed if day >= first_days.get(each.collection, 0)]
-        changes, result = sorted(each for each in files if each.kind == Kind.CORRECTIONS), {}
+        changes = sorted(each for each in files if each.kind == Kind.CORRECTIONS)
+        result = {}
         for file in files:
             near = tuple(
-                each
-                for each in (changes if file.kind == Kind.SAMPLES else ())
-                if each.last_slot >= file.first_slot
-                and each.first_slot >> SERIES_SHIFT <= file.last_slot >> SERIES_SHIFT
+                change
+                for change in (changes if file.kind == Kind.SAMPLES else ())
+                if change.last_slot >= file.first_slot
+                and change.first_slot >> SERIES_SHIFT <= file.last_slot >> SERIES_SHIFT
             )
             # Keyed, because SQL users could test a guess against a checksum.
             identity = repr([(each.name, each.checksums) for each in (file, *near)]).encode()
@@ -81,7 +84,8 @@ class PrivateRows:
 
     def rows(self, source: Source) -> Iterator[pa.Table]:
         """Yields the rows of a source's run."""
-        file, changes = source.file, self._changes(source)
+        file = source.file
+        changes = self._changes(source)
         author = cache(lambda it: " ".join(self.manifest.entry(file.at, it).origin.authors))
         for group in self._read(file):
             is_sample = file.kind == Kind.SAMPLES
@@ -95,13 +99,17 @@ class PrivateRows:
                 samples = pa.table(columns, names=SAMPLES.names)
                 yield samples if changes is None else corrected(samples, changes)
             else:
-                stored, at = _of_targets(rows).columns, CORRECTIONS.names.index("twin")
+                stored = _of_targets(rows).columns
+                at = CORRECTIONS.names.index("twin")
                 yield pa.table([*stored[:at], *named, *stored[at:]], schema=CORRECTIONS)
 
     def _changes(self, source: Source) -> pa.Table | None:
-        target, file = pc.field("target_slot"), source.file
+        target = pc.field("target_slot")
+        file = source.file
         is_near = (target >= file.first_slot) & (target <= file.last_slot)
-        tables = [it.filter(is_near) for each in source.corrections for it in self._read(each)]
+        tables = [
+            it.filter(is_near) for correction in source.corrections for it in self._read(correction)
+        ]
         order: Any = [(name, "ascending") for name in ("slot", "segment", "position")]
         return _of_targets(pa.concat_tables(tables).sort_by(order)) if tables else None
 

@@ -41,10 +41,12 @@ def recorded(connection: Connection, heights: range) -> tuple[pa.Table, range]:
     query = select(block.header).where(block.height.between(heights.start, heights.stop - 1))
     query = query.where(block.samples > 0).order_by(block.height).limit(_BLOCKS_AT_ONCE)
     bodies = select(stored.signed, stored.receipt).order_by(stored.transaction_index)
-    history, size, left = HistoryRows(), 0, heights[len(heights) :]
+    history = HistoryRows()
+    size = 0
+    left = heights[len(heights) :]
     for count, header in enumerate(map(BlockHeader.decode, connection.scalars(query).all()), 1):
         pairs = connection.execute(bodies.where(stored.height == header.height)).all()
-        body = Body(tuple(each[0] for each in pairs), tuple(each[1] for each in pairs))
+        body = Body(tuple(pair[0] for pair in pairs), tuple(pair[1] for pair in pairs))
         history.add(CertifiedBlock(header, (), body, None))
         size += sum(map(len, body.transactions))
         is_full = len(history.samples) >= _ROWS_AT_ONCE or size >= _BYTES_AT_ONCE
@@ -102,7 +104,8 @@ def _table(
     """Returns a table of rows that lack twin, series and unit."""
     if not rows:
         return layout.empty_table()
-    columns, at = list[Any](zip(*rows, strict=True)), layout.names.index("twin")
+    columns = list[Any](zip(*rows, strict=True))
+    at = layout.names.index("twin")
     slots, versions = (pa.chunked_array([columns[each]], pa.int64()) for each in (0, 2))
     columns[at:at] = labels(connection, slots, names.__getitem__, "version", versions)
     return pa.table(columns, schema=layout)

@@ -87,7 +87,8 @@ class Folder:
     """A `Store` on a disk. Only its owner and its group can enter the tables."""
 
     def __init__(self, path: Path) -> None:
-        self.url, self._path = f"file://{path}", path
+        self.url = f"file://{path}"
+        self._path = path
 
     def get(self, name: str, start: int, end: int) -> bytes | None:
         """See `Store`."""
@@ -103,7 +104,7 @@ class Folder:
             if name == MARKER:  # a table must not begin anew on an unmounted disk
                 self._path.mkdir(mode=0o700, parents=True, exist_ok=True)
                 platform.sync_directory(self._path.parent)
-            for folder in (self._path / each for each in reversed(Path(name).parents[:-1])):
+            for folder in (self._path / parent for parent in reversed(Path(name).parents[:-1])):
                 if not paths.exists(folder):
                     folder.mkdir(mode=0o750)
                     platform.sync_directory(folder.parent)

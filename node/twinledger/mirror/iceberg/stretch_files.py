@@ -112,7 +112,8 @@ def rows_of(part: pa.Table) -> list[Values]:
 
 def figures_of(part: pa.Table, period: tuple[int, int], height: int) -> Values:
     """Returns the count, numbers, sum, min and max of a part in a period and up to a height."""
-    times_us, heights = part["time_us"].to_numpy(), part["height"].to_numpy()
+    times_us = part["time_us"].to_numpy()
+    heights = part["height"].to_numpy()
     counts = (times_us >= period[0]) & (times_us < period[1]) & (heights <= height)
     numbers = part["number"].filter(counts)
     return len(numbers), *(each(numbers).as_py() for each in (pc.count, pc.sum, pc.min, pc.max))
@@ -125,13 +126,15 @@ def damaged(day_us: int, problem: str) -> LedgerError:
 
 
 def _day(from_us: int, stretches: Sequence[Stretch]) -> _Day:
-    return _Day(from_us, *np.array([(*it[:5], it.samples) for it in stretches], np.int64).T)
+    return _Day(
+        from_us, *np.array([(*stretch[:5], stretch.samples) for stretch in stretches], np.int64).T
+    )
 
 
 def _groups(connection: Connection, day: _Day) -> Iterator[_Group]:
     of_day = FILES.table_name == PUBLIC_SAMPLES, FILES.day == day.from_us // DAY_US
     listed = read_files(connection, *of_day)
-    if any(each.damaged for each in listed):
+    if any(lake_file.damaged for lake_file in listed):
         raise damaged(day.from_us, "must be written again")
     for file in listed:
         for number, (first, last) in enumerate(files.group_slots(file)):

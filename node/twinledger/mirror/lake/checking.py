@@ -21,17 +21,17 @@ def check_lake(database: Database, folder: Path, *, repairs: bool = False) -> li
     with lake_errors(folder):
         with closing(Manifest(folder)) as manifest:
             files, days = manifest.files("true"), manifest.run("SELECT collection, day FROM days")
-        files = [each for each in files if not is_intact(folder, each)]
+        files = [file for file in files if not is_intact(folder, file)]
         days = [at for at in map(DayId._make, days) if not _has_its_entries(database, folder, at)]
         with closing(Manifest(folder)) as manifest:  # a compaction may have replaced one
-            files = [each for each in files if manifest.files("id = ?", each.id)]
+            files = [file for file in files if manifest.files("id = ?", file.id)]
         if repairs and (files or days):
             with closing(Manifest(folder, writes=True)) as manifest, manifest.transaction():
                 for each in files:
                     manifest.run("DELETE FROM files WHERE run = ? AND last_day > day", each.run)
-                for at in [*days, *(each.at for each in files if each.day == each.last_day)]:
+                for at in [*days, *(file.at for file in files if file.day == file.last_day)]:
                     manifest.set_day(at, digest=b"")
-    return [Finding(FOLDER_NAME, each.name, "is not as it was written") for each in files] + [
+    return [Finding(FOLDER_NAME, file.name, "is not as it was written") for file in files] + [
         Finding(FOLDER_NAME, f"{at.collection} {at.day}", "has other segments than the ledger")
         for at in days
     ]
@@ -39,7 +39,8 @@ def check_lake(database: Database, folder: Path, *, repairs: bool = False) -> li
 
 def _has_its_entries(database: Database, folder: Path, at: DayId) -> bool:
     with closing(Manifest(folder)) as manifest, database.reading(None) as connection:
-        row, record = manifest.day(at), find_day(StoredState(connection), *at)
+        row = manifest.day(at)
+        record = find_day(StoredState(connection), *at)
         is_current = record is not None and record.segments == row.segments
         is_current &= is_on_chain(connection, manifest.head)  # a recovery is no damage
         with suppress(LedgerError):

@@ -85,7 +85,8 @@ def erased_episodes(mirror_folder: Path, database: Connection) -> tuple[int, int
     """
     if not paths.exists(path := mirror_folder / EPISODES_FILE):
         return None
-    address, query = f"{path.absolute().as_uri()}?mode=ro", "SELECT height, block_hash, time_us"
+    address = f"{path.absolute().as_uri()}?mode=ro"
+    query = "SELECT height, block_hash, time_us"
     heads = []
     with (
         suppress(sqlite3.Error),
@@ -93,7 +94,7 @@ def erased_episodes(mirror_folder: Path, database: Connection) -> tuple[int, int
     ):
         heads = file.execute(f"{query} FROM episode_head WHERE time_us > 0").fetchall()
     on_chain = "SELECT 1 FROM blocks WHERE height = ? AND hash = ?"
-    return next((it[::2] for it in heads if all_rows(database, on_chain, *it[:2])), (0, 0))
+    return next((head[::2] for head in heads if all_rows(database, on_chain, *head[:2])), (0, 0))
 
 
 def erasure_mark(manifest: Manifest) -> str:

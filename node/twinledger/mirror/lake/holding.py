@@ -16,8 +16,11 @@ from twinledger.mirror.lake.manifest import Head
 
 def lost_slots(state: StateView, record: Collection, member: str, revision: int) -> Iterator[int]:
     """Yields the slots that a member must not hold, of the twins changed after a revision."""
-    collection, revisions = record.id, range(revision + 1, record.revision + 1)
-    for number in {each.twin for each in changes(state, collection, revisions) if each.erases}:
+    collection = record.id
+    revisions = range(revision + 1, record.revision + 1)
+    for number in {
+        change.twin for change in changes(state, collection, revisions) if change.erases
+    }:
         for series in private_series_of(state, find_numbered_twin(state, number) or ""):
             for slot, binding in series.slots(number).items():
                 if not binding.is_held_by(member) and binding.collection == collection:
@@ -26,7 +29,7 @@ def lost_slots(state: StateView, record: Collection, member: str, revision: int)
 
 def sealed_segments(record: Day, owner: str) -> int:
     """Returns how many of a day's segments are in a seal for which its owner vouches."""
-    return max((each.segments for each in record.seals if owner in each.vouchers), default=0)
+    return max((seal.segments for seal in record.seals if owner in seal.vouchers), default=0)
 
 
 def is_on_chain(connection: Connection, head: Head) -> bool:

@@ -176,7 +176,9 @@ class Loan(NamedTuple):
 
     def source(self, seals: Sequence[Seal]) -> Seal | None:
         """Returns its seal, if that is among some."""
-        same = (it for it in seals if it.number == self.seal and self.root in (it.root, b""))
+        same = (
+            seal for seal in seals if seal.number == self.seal and self.root in (seal.root, b"")
+        )
         return next(same, None)
 
 

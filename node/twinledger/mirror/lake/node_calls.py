@@ -36,8 +36,11 @@ class NodeCalls:
         name: str,
         calls_per_second: float,
     ) -> None:
-        self._connected, self._is_caught_up, self._name = client, is_caught_up, name
-        self._spacing_s, self._next_s = 1 / calls_per_second, 0.0
+        self._connected = client
+        self._is_caught_up = is_caught_up
+        self._name = name
+        self._spacing_s = 1 / calls_per_second
+        self._next_s = 0.0
 
     async def is_caught_up(self) -> bool:
         """Returns whether the mirror's database has reached its node."""
@@ -52,7 +55,7 @@ class NodeCalls:
     async def segment(self, at: DayId, entry: SegmentEntry) -> bytes:
         """Returns a segment's file, unchecked."""
         pieces = (await self._client()).transport.read(*at, entry, self._name)
-        return b"".join([each async for each in pieces])
+        return b"".join([piece async for piece in pieces])
 
     async def used_seal(self, at: DayId, record: Day) -> Seal | None:
         """Returns the seal from which the node answers."""

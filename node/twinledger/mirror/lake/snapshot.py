@@ -72,8 +72,11 @@ class Snapshot:
     def __init__(
         self, manifest: Manifest, engine: Engine, connection: Connection, now_us: int
     ) -> None:
-        self._manifest, self._engine, self._connection = manifest, engine, connection
-        self._state, self._now_us = StoredState(connection), now_us
+        self._manifest = manifest
+        self._engine = engine
+        self._connection = connection
+        self._state = StoredState(connection)
+        self._now_us = now_us
         self.version, self.height, self._block_height, _, self._member = manifest.head
         self._collection = cache(partial(find_collection, self._state))
         self._binding = cache(partial(find_binding, self._state))
@@ -122,7 +125,7 @@ class Snapshot:
         """
         wanted = _ascending(slots)
         files = self._files(Kind.SAMPLES, wanted, from_us, to_us, after_height)
-        files = [each for each in files if each.first_height <= min(height, recorded_by)]
+        files = [file for file in files if file.first_height <= min(height, recorded_by)]
         period = _within(from_us, to_us, after_height, min(height, recorded_by))
         recorded = self._scan(Kind.SAMPLES, files, wanted, period)
         height = 0 if as_recorded else min(height, corrected_by)
@@ -159,7 +162,8 @@ class Snapshot:
         The first nine columns are its latest sample's. Then come first_us, samples, numbers, min,
         max and sum. Corrections are applied.
         """
-        wanted, days = _ascending(slots), (first_day, last_day, last_day)
+        wanted = _ascending(slots)
+        days = (first_day, last_day, last_day)
         within = "day BETWEEN ? AND ? AND last_day <= ?"
         totals = self._select(Kind.TOTALS, wanted, within, *days)
         fresh = self._select(Kind.SAMPLES, wanted, f"NOT is_summed AND {within}", *days)
@@ -186,9 +190,14 @@ class Snapshot:
         self, collections: Iterable[str], from_us: int, to_us: int
     ) -> tuple[IdentityName, ...]:
         """Returns who signed each segment of a period's days; nobody if they differ or are many."""
-        days, first = (from_us // DAY_US, (to_us - 1) // DAY_US), None
+        days = (from_us // DAY_US, (to_us - 1) // DAY_US)
+        first = None
         query = "SELECT entry FROM segments WHERE collection = ? AND day BETWEEN ? AND ?"
-        rows = (row for each in collections for row in self._manifest.stream(query, each, *days))
+        rows = (
+            row
+            for collection in collections
+            for row in self._manifest.stream(query, collection, *days)
+        )
         for count, (raw,) in enumerate(rows):
             if first is None:
                 first = SegmentEntry.decode(0, raw)
@@ -213,7 +222,8 @@ class Snapshot:
 
         Beyond the first 1,000, one part stands for all of a day that have one author and code.
         """
-        wanted, result = _ascending(slots), list[tuple[int, Omission]]()
+        wanted = _ascending(slots)
+        result = list[tuple[int, Omission]]()
         first, last = (wanted[0], wanted[-1] | PART_MASK) if wanted else (0, INT_MAX)
         days = max(from_us // DAY_US, self._first_day(collection)), (to_us - 1) // DAY_US
         near = f"""FROM omissions o WHERE collection = ? AND day BETWEEN ? AND ?
@@ -225,7 +235,8 @@ class Snapshot:
             f"SELECT * {near} ORDER BY day, segment", collection, *days
         ):
             refuse_when_late(self._connection)
-            day, it = row[1], _omission(row[2:])
+            day = row[1]
+            it = _omission(row[2:])
             is_near = _meets(wanted, it.first_key & ~PART_MASK, it.last_key)
             if is_near and it.hours & _hours(day, from_us, to_us):
                 result.append((day, it))
@@ -243,24 +254,27 @@ class Snapshot:
             AND (is_foreign OR dispute != '')"""
         for (day,) in self._manifest.run(query, collection, *days):
             refuse_when_late(self._connection)
-            record, gaps = find_day(self._state, collection, day), dict[Gap, None]()
+            record = find_day(self._state, collection, day)
+            gaps = dict[Gap, None]()
             seals = record.seals if record else ()
             for loan in self._manifest.loans(DayId(collection, day)):
                 vouchers = source.vouchers if (source := loan.source(seals)) else {}
                 if loan.is_foreign and self._member not in vouchers:
                     gaps[Gap.of_hours(GapKind.UNCONFIRMED, day, ALL_HOURS)] = None
-                for name in sorted({name for it in seals for name in it.disputed}):
+                for name in sorted({name for seal in seals for name in seal.disputed}):
                     if member_of(name) not in vouchers:
                         gaps[Gap.of_hours(GapKind.DISPUTED, day, ALL_HOURS, name)] = None
             yield from gaps
 
     def pending(self, collection: str, from_us: int = 0, to_us: int = INT_MAX) -> dict[int, int]:
         """Returns for each day how many committed segments the lake has yet to look at."""
-        record, result = self._collection(collection), {}
+        record = self._collection(collection)
+        result = {}
         first = max(from_us // DAY_US, self._first_day(collection))
         for day in record.days if record and self._is_behind else ():
             if first <= day <= (to_us - 1) // DAY_US:
-                at, committed = DayId(collection, day), find_day(self._state, collection, day)
+                at = DayId(collection, day)
+                committed = find_day(self._state, collection, day)
                 if committed and committed.height > self.height:
                     query = f"SELECT count(version) FROM segments WHERE {OF_DAY} AND number <= ?"
                     seen = self._manifest.value(query, *at, committed.segments)
@@ -325,10 +339,10 @@ class Snapshot:
             self._require_held(slots)
             condition += f" AND last_slot >= {slots[0]} AND first_slot & {mask} <= {slots[-1]}"
         return [
-            each
-            for each in self._manifest.files(f"kind = ? AND {condition}", kind, *parameters)
-            if _meets(slots, each.first_slot & mask, each.last_slot)
-            and each.day >= self._first_day(each.collection)
+            file
+            for file in self._manifest.files(f"kind = ? AND {condition}", kind, *parameters)
+            if _meets(slots, file.first_slot & mask, file.last_slot)
+            and file.day >= self._first_day(file.collection)
         ]
 
     def _scan(
@@ -341,7 +355,9 @@ class Snapshot:
             require_intact(self._manifest.folder, *part)
             self._scanned.add(part)
         collections = {each.collection for each in files}
-        if hidden := sorted(slot for each in collections for slot in self._hidden_in(each)):
+        if hidden := sorted(
+            slot for collection in collections for slot in self._hidden_in(collection)
+        ):
             condition += f" AND NOT {among('slot', hidden)}"
         if slots is not None:
             condition += f" AND {among('slot', slots)}"
@@ -433,5 +449,6 @@ def _within(from_us: int, to_us: int, after_height: int, height: int) -> str:
 
 def _hours(day: int, from_us: int, to_us: int) -> int:
     """Returns the bits of those hours of a day that a period touches."""
-    first, last = from_us // HOUR_US - day * HOURS, (to_us - 1) // HOUR_US - day * HOURS
+    first = from_us // HOUR_US - day * HOURS
+    last = (to_us - 1) // HOUR_US - day * HOURS
     return (2 << min(last, HOURS - 1)) - 1 & -1 << max(first, 0)

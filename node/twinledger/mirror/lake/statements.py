@@ -42,7 +42,7 @@ def among(column: str, numbers: Sequence[int]) -> str:
 def scan(folder: Path, kind: Kind, files: Iterable[File], condition: str = "true") -> str:
     """Returns the rows of some files that meet a condition."""
     literal = glob.escape(str(folder))
-    if paths := ",".join(quoted(f"{literal}/{each.name}") for each in files):
+    if paths := ",".join(quoted(f"{literal}/{file.name}") for file in files):
         return f"(FROM read_parquet([{paths}], hive_partitioning = false) WHERE {condition})"
     nothing = ", ".join(f'NULL::{type_} AS "{name}"' for name, type_ in COLUMNS[kind].items())
     return f"(SELECT {nothing} WHERE false)"
@@ -84,8 +84,8 @@ def summed(totals: str, samples: str) -> str:
 def widest(totals: Iterable[File]) -> list[File]:
     """Returns the fewest files of totals that cover the same days, each once."""
     chosen: list[File] = []
-    for each in sorted(totals, key=lambda it: (it.collection, it.day, -it.last_day)):
-        last = chosen[-1] if chosen and chosen[-1].collection == each.collection else None
-        if last is None or each.day > last.last_day or each.run == last.run:
-            chosen.append(each)
+    for file in sorted(totals, key=lambda it: (it.collection, it.day, -it.last_day)):
+        last = chosen[-1] if chosen and chosen[-1].collection == file.collection else None
+        if last is None or file.day > last.last_day or file.run == last.run:
+            chosen.append(file)
     return chosen

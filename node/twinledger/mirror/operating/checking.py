@@ -151,7 +151,8 @@ class Checker:
     def _require_history_at_node(self) -> None:
         """Raises ARCHIVE_AT_RISK unless an emptied mirror would get all that it has back."""
         with self.database.reading(None) as snapshot:
-            oldest, needs_replay = oldest_body(snapshot), has_past(snapshot)
+            oldest = oldest_body(snapshot)
+            needs_replay = has_past(snapshot)
         if not self._node_has(oldest):
             raise LedgerError(Code.ARCHIVE_AT_RISK, f"the node has pruned block {oldest}")
         if needs_replay and not self._node_has(1):

@@ -146,7 +146,8 @@ def adopt_tables(database: Database, folder: Path, chain_id: bytes) -> str:
     """Makes a stopped mirror the only writer of its tables again, and returns their location."""
     with closing(Writer(database, chain_id)) as writer:
         state, location = _find_lake(database, folder)
-        store, after = open_store(location), ownership.renamed(state, location)
+        store = open_store(location)
+        after = ownership.renamed(state, location)
         ownership.read_marker(store)
         with errors_naming(folder):
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)

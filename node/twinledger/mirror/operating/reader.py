@@ -60,7 +60,8 @@ class MirrorReader:
 
     def await_alarms(self) -> None:
         """Waits a moment until the blocks that a running mirror has now show in its alarms."""
-        deadline, height = time.monotonic() + coverage.WAIT_S, None
+        deadline = time.monotonic() + coverage.WAIT_S
+        height = None
         while read_running(self.lake.folder.parent) and time.monotonic() < deadline:
             if (height := self.ask(coverage.waits_for, height)) is None:
                 return

@@ -46,7 +46,8 @@ def seal_now(
         LedgerError: MIRROR_NOT_READY if it stops, or takes longer than `seconds`;
             CONTENT_UNAVAILABLE if a segment is missing, and the request does not omit it.
     """
-    member, deadline = sealing_member(folder), time.monotonic() + seconds
+    member = sealing_member(folder)
+    deadline = time.monotonic() + seconds
     reported = set[str]()
     with lake_errors(folder):
         request.save(folder)

@@ -55,7 +55,9 @@ def read_status(database: Database, folder: Path, chain_id: bytes) -> Status:
     """Returns what a mirror's process, database and folder say. Most failures become warnings."""
     report = Status(database.name, growth=growth_log(folder, database).growth())
     if running := read_running(folder):
-        report.url, report.pid, report.phase = running.url, running.pid, running.phase
+        report.url = running.url
+        report.pid = running.pid
+        report.phase = running.phase
         report.triggers = running.triggers
         problems = (running.error, running.triggers and running.triggers.problem)
         report.warnings += [problem for problem in problems if problem]
@@ -98,7 +100,8 @@ def _add_database(report: Status, database: Database, chain_id: bytes) -> None:
     try:
         require_mirror(database, chain_id)
         with database.reading(any_version=True) as snapshot:
-            position, report.iceberg = read_position(snapshot), tables_status(snapshot)
+            position = read_position(snapshot)
+            report.iceberg = tables_status(snapshot)
         _add_past(report, database)
     except LedgerError as error:
         if report.pid is None and not CATALOGUE[error.code].waiting_helps:

@@ -47,7 +47,7 @@ def not_in_archive(view: View, height: int) -> LedgerError:
         f"it lacks block {height:,} or an earlier one, since its node joined by a snapshot or"
         " pruned blocks before the mirror read them"
     )
-    later = [each.start for each in covered_ranges(view.connection) if each.start > height]
+    later = [span.start for span in covered_ranges(view.connection) if span.start > height]
     if later:
         time_us = view.scalar(select(_BLOCKS.time_us).where(_BLOCKS.height == later[0]))
         reason += f". It can prove from block {later[0]:,} on, of {time_text(time_us)}"
@@ -56,8 +56,8 @@ def not_in_archive(view: View, height: int) -> LedgerError:
 
 def with_members(view: View, height: int, reason: str) -> LedgerError:
     """Returns PRUNED with a reason, and with the members whose mirrors may have a height."""
-    current = {each.name for each in load_consortium(view.state).members}
-    then = [each.name for each in _members_at(view, height)]
+    current = {member.name for member in load_consortium(view.state).members}
+    then = [member.name for member in _members_at(view, height)]
     if names := [name for name in then if name in current] or then:
         reason += f". These were members then: {listing(names)}"
     return LedgerError(

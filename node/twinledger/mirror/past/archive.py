@@ -163,7 +163,7 @@ class ArchiveChain:
         if twin.property_root not in self._twin_trees:
             records = leaf_records(self.state_at(height).scan, twin.twin_id)
             with _checking(f"the records of {twin.twin_id}", height):
-                tree = self._trees.twin_tree(leaf_change(*twin_leaf(*each)) for each in records)
+                tree = self._trees.twin_tree(leaf_change(*twin_leaf(*record)) for record in records)
             if tree.root != twin.property_root:
                 raise _mismatch(f"the records of {twin.twin_id}", height)
             _keep(self._twin_trees, tree.root, tree)
@@ -279,7 +279,9 @@ class ArchiveChain:
         return self._last_body[1]
 
     def _read_body(self, height: int) -> Body:
-        header, stored, blocks = self.header(height), schema.transactions.c, schema.blocks.c
+        header = self.header(height)
+        stored = schema.transactions.c
+        blocks = schema.blocks.c
         query = select(stored.signed, stored.receipt).where(stored.height == height)
         rows = self._view.rows(query.order_by(stored.transaction_index))
         count = select(blocks.transactions).where(blocks.height == height)

@@ -70,7 +70,8 @@ async def run[Answer](
         LedgerError: OVERLOADED; QUESTION_TOO_SLOW; an error of `View.open`; or the work's own,
             which is MIRROR_NOT_READY while the mirror is replaying a height that it needs.
     """
-    job, watcher = _Job(), watcher or _watcher.get()
+    job = _Job()
+    watcher = watcher or _watcher.get()
     running = asyncio.create_task(job.run(mirror, identity, work))
     try:
         while not (await asyncio.wait([running], timeout=_WATCH_SECONDS))[0]:
@@ -95,7 +96,8 @@ class _Job:
     ) -> Answer:
         turn = await mirror.jobs.take(identity)
         self.stage = Stage("Reading the archive")
-        result, loop = Future[Answer](), asyncio.get_running_loop()
+        result = Future[Answer]()
+        loop = asyncio.get_running_loop()
         result.set_running_or_notify_cancel()
 
         def in_thread() -> None:

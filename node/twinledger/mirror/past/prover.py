@@ -93,7 +93,8 @@ class _BundleBuilder(Builder):
         if not isinstance(claim, HeadClaim | TransactionsClaim):
             raise LedgerError(Code.BAD_REQUEST, "the bundle proves no head and no transactions")
         known = claim.block if isinstance(claim, HeadClaim) else claim.blocks[-1].block
-        height, size = BlockHeader.decode(known.header).height, head_of(certificate).size
+        height = BlockHeader.decode(known.header).height
+        size = head_of(certificate).size
         if chain.header_bytes(height) != known.header:
             raise LedgerError(Code.HEAD_CONFLICT, f"the mirror has another block {height}")
         newest = size - 1 if size <= chain.size else height
@@ -131,11 +132,13 @@ class _BundleBuilder(Builder):
         """
         levels = (height ^ self.newest).bit_length() - 1
         lower_siblings = [SubtreeId(level, height >> level ^ 1) for level in range(levels)]
-        digest, rest = leaf_hash(self.known.header), self.known.path
+        digest = leaf_hash(self.known.header)
+        rest = self.known.path
         for level in range(levels):
             sibling = self.newest >> level ^ 1
             if sibling << level < self.size:  # at the tree's right edge a level may have none
-                other, rest = rest[:_HASH_SIZE], rest[_HASH_SIZE:]
+                other = rest[:_HASH_SIZE]
+                rest = rest[_HASH_SIZE:]
                 digest = node_hash(digest, other) if sibling & 1 else node_hash(other, digest)
         return (
             encode_path([*map(self.chain.history_hash, lower_siblings), digest]) + rest[_HASH_SIZE:]

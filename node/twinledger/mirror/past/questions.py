@@ -25,7 +25,9 @@ class PermittedProver:
         trusted: TrustedHead | None = None,
     ) -> None:
         """The proofs begin at `trusted` if `head` is a node's proof of its head from there."""
-        self._head, self._trusted, self._progress = head, trusted, progress
+        self._head = head
+        self._trusted = trusted
+        self._progress = progress
         self._prover = Prover(view, progress, head.raw if head else None)
         rights = ProofVisibility(view.visibility, self._block_at)
         self._permitted = PermittedClaims(self._prover.builder, rights)
@@ -61,7 +63,8 @@ class PermittedProver:
     def _block_at(self, height: int) -> BlockContent:
         chain = self._prover.chain
         header = BlockHeader.decode(chain.header_bytes(height))
-        transactions, receipts = chain.transactions(height), chain.receipts(height)
+        transactions = chain.transactions(height)
+        receipts = chain.receipts(height)
         return BlockContent(transactions, receipts, updates_of(header, transactions, receipts))
 
 

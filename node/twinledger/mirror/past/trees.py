@@ -43,7 +43,9 @@ class Trees:
         self, connection: Connection, derivations: Derivations, progress: OnProgress
     ) -> None:
         """The temporary file vanishes with this object."""
-        self._connection, self._derivations, self._progress = connection, derivations, progress
+        self._connection = connection
+        self._derivations = derivations
+        self._progress = progress
         self._scratch = open_scratch()
         weakref.finalize(self, self._scratch.close)
         self._buckets = Buckets(connection, self._scratch)
@@ -81,7 +83,7 @@ class Trees:
         self._note(height, "REPLACE", sorted(in_state_tree(derivation.written)))
         changes = self._changes(covered, derivation)
         if tree == Tree():
-            changes = (each for each in changes if each[1])
+            changes = (change for change in changes if change[1])
         hashing = partial(self._progress, f"Hashing the state of block {height}")
         self._last_state = base, self._buckets.changed(tree, changes, hashing)
         return self._last_state[1]
@@ -97,7 +99,7 @@ class Trees:
         without_tree = summaries(
             connection, range(listed + 1, derivation.checkpoint + 1), only_passing=True
         )
-        passing = (in_state_tree(passing_keys(connection, each)) for each in without_tree)
+        passing = (in_state_tree(passing_keys(connection, summary)) for summary in without_tree)
         for part in chain(kept_keys(connection, range(listed + 1, height + 1)), passing):
             self._progress(f"Listing the state of block {height}", len(keys), 0)
             keys.update(part)
@@ -115,7 +117,9 @@ class Trees:
             self._progress(f"Listing the state of block {height}", number * lookups.PAGE_KEYS, 0)
 
     def _changes(self, covered: range, derivation: Derivation) -> Iterator[Change]:
-        height, derived, done = derivation.height, derivation.written, 0
+        height = derivation.height
+        derived = derivation.written
+        done = 0
         pages, total = self._outdated_keys(height)
         for keys in pages:
             yield from [state_change(key, derivation.value(key)) for key in keys if key in derived]

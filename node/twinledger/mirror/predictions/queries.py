@@ -70,7 +70,8 @@ class Outcomes(NamedTuple):
     @property
     def is_visible(self) -> bool:
         """Whether access rules let the reader read the series."""
-        twin, visibility = TwinId(self.twin_id), self.view.visibility
+        twin = TwinId(self.twin_id)
+        visibility = self.view.visibility
         return visibility.knows(twin) and visibility.reads_series(twin, self.series)
 
     @property
@@ -148,7 +149,8 @@ class _Converter:
     """Converts numbers from the unit that a series had at their height to that at another."""
 
     def __init__(self, view: View, twin_id: str, series: str, height: int) -> None:
-        self._twin_id, self._eras = twin_id, [units.Era(0, 0, "")]
+        self._twin_id = twin_id
+        self._eras = [units.Era(0, 0, "")]
         if Outcomes(view, twin_id, series).is_visible:
             self._eras = units.eras_of(view, twin_id, SERIES_PREFIX + series)
         self.unit = self._unit_at(height)
@@ -172,7 +174,9 @@ class _Converter:
 
 def predictors(view: View, twin_id: str) -> Predictors:
     """Returns the twins that predict a twin now, and whose predictions the reader may read."""
-    owner, link, twin = view.twin(twin_id).owner, schema.relationships.c, schema.twins.c
+    owner = view.twin(twin_id).owner
+    link = schema.relationships.c
+    twin = schema.twins.c
     query = select(link.source_id).where(
         link.target_id == twin_id,
         link.name == form.RELATIONSHIP,
@@ -198,7 +202,8 @@ def score(view: View, predictor: str, *, limit: int = PREDICTIONS_MAX) -> Scorec
     check_limit(limit, PREDICTIONS_MAX)
     twin = view.twin(predictor)
     stored, skipped, complete = _newest(view, twin.twin_id, limit)
-    target, checker = stored[0].prediction.target, _InputChecker(view)
+    target = stored[0].prediction.target
+    checker = _InputChecker(view)
     is_forecast = target.kind is PredictionKind.FORECAST
     converter = _Converter(view, target.twin_id, target.series, stored[0].height)
     if is_forecast:
@@ -266,7 +271,10 @@ def _newest(view: View, predictor: TwinId, limit: int) -> tuple[list[_StoredPred
     query = query.order_by(_CHANGES.version.desc()).limit(limit + 1)
     rows = view.rows(query) if view.visibility.reads(predictor, _KEY) else ()
     view = replace(view, budget=Budget())  # a page has several scores, each of many items
-    stored, examined, points, fault = list[_StoredPrediction](), 0, 0, ""
+    stored = list[_StoredPrediction]()
+    examined = 0
+    points = 0
+    fault = ""
     for row in rows[:limit]:
         value = past_values.changed_value(view, predictor, row)
         if value is past_values.UNKNOWN or points >= POINTS_MAX:
@@ -308,7 +316,8 @@ def _compared(
 
 def _anomalies(view: View, stored: list[_StoredPrediction], *, readable: bool) -> AnomalyScore:
     target = stored[0].prediction.target
-    events, latest = [], None
+    events = []
+    latest = None
     if readable:
         events = Outcomes(view, target.twin_id, target.events, Counted.ALL).within(
             _period(stored), EVENTS_MAX
@@ -323,10 +332,8 @@ def _period(stored: list[_StoredPrediction]) -> Period:
     """Returns the times of the samples that can be outcomes."""
     target = stored[0].prediction.target
     times = [entry.prediction.times_us for entry in stored]
-    first_us, last_us = (
-        min(times_us[0] for times_us in times),
-        max(times_us[-1] for times_us in times),
-    )
+    first_us = min(times_us[0] for times_us in times)
+    last_us = max(times_us[-1] for times_us in times)
     lead_us = target.window_us if target.kind is PredictionKind.FORECAST else 0
     return Period.of(first_us - lead_us, last_us + target.window_us + 1)
 

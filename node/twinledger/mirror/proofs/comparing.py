@@ -132,7 +132,7 @@ def require_effect(header: BlockHeader, row: Row[Any], claim: claims.Transaction
     """Compares a transaction with its row, and makes sure that one effect is disclosed with it."""
     (block,) = claim.blocks
     require_header(block.block, header)
-    effects = [len(each.effects) for each in block.transactions]
+    effects = [len(transaction.effects) for transaction in block.transactions]
     require_equal(effects, [1], f"an effect in block {header.height}")
     _require_transaction(block.transactions[0].transaction, block.transactions[0].receipt, row)
 
@@ -254,7 +254,8 @@ def update_row(view: View, twin_id: str, version: int) -> Row[Any] | None:
 
 def signed_update(view: View, row: Row[Any]) -> TwinUpdate:
     """Returns the update of an `update_row` from the bytes that a proof will vouch for."""
-    header, subject = chain.block(view, row.height).header, f"{row.twin_id}, version {row.version}"
+    header = chain.block(view, row.height).header
+    subject = f"{row.twin_id}, version {row.version}"
     messages = [
         update
         for update in updates_of(header, [row.signed], [row.receipt])
@@ -354,7 +355,8 @@ def stored_totals(view: View, keys: Sequence[TotalsKey]) -> list[Totals]:
         func.max(table.max),
     ).where(table.twin_id == twin_id, table.series == series, table.period == "hour", *in_range)
     require_figures(whole, view.rows(hours)[0], subject)
-    key, period = SERIES_PREFIX + series, Period(whole.from_us, whole.to_us)
+    key = SERIES_PREFIX + series
+    period = Period(whole.from_us, whole.to_us)
     counted = view.scalar(hours.with_only_columns(func.sum(table.corrections))) or 0
     listed = corrections.count_in(view.in_public(), twin_id, key, period)
     require_equal((whole.corrections, whole.corrections), (counted, listed), subject)
@@ -404,7 +406,7 @@ def require_twin(view: View, claim: claims.TwinClaim, keys: Collection[bytes]) -
         (twin.model, twin.owner, twin.version, twin.retired, twin.successor),
         f"the record of {claim.id}",
     )
-    stored = {each.key: Leaf(encode(each.value), each.origin) for each in twin.properties}
+    stored = {value.key: Leaf(encode(value.value), value.origin) for value in twin.properties}
     for link in twin.outgoing:
         if link.properties is None:
             detail = "its relationships have too many properties; prove single ones"
@@ -440,7 +442,7 @@ def _require_contents(view: View, twin: TwinDetail, leaves: Sequence[claims.Disc
             stored = find_private_series(view.state, twin.id, series.name)
             require_equal(series, stored, f"the private series of {twin.id}")
     # Of the past the mirror states only versions, and lacks those that lie too far back.
-    for each in twin.contents:
-        other = proven.get(each.path)
+    for content in twin.contents:
+        other = proven.get(content.path)
         version = other and (other.number, other.commitment, other.origin)
-        require_equal(version, (each.number, each.commitment, each.origin), subject)
+        require_equal(version, (content.number, content.commitment, content.origin), subject)

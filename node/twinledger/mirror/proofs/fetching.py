@@ -100,8 +100,11 @@ def _with_one_effect(proof: Proof, wanted: bytes) -> Proof:
     bundle = Bundle.decode(proof.raw)
     (block,) = cast("TransactionsClaim", bundle.claim).blocks
     outcomes = tuple(
-        replace(each, effects=tuple(raw for raw in each.effects if effect_id(raw) == wanted))
-        for each in block.transactions
+        replace(
+            transaction,
+            effects=tuple(raw for raw in transaction.effects if effect_id(raw) == wanted),
+        )
+        for transaction in block.transactions
     )
     claim = TransactionsClaim((replace(block, transactions=outcomes),))
     raw = replace(bundle, claim=claim).encode()

@@ -90,7 +90,8 @@ async def prove_leaf(mirror: Mirror, identity: str, twin_id: str, key: str, heig
     """Returns the proof that a key had its value after a block, which discloses no other value."""
 
     def plan(view: View) -> list[Attempt]:
-        rights, header = proof_rights(view), comparing.header_at(view, height)
+        rights = proof_rights(view)
+        header = comparing.header_at(view, height)
         rights.require_leaf(view.twin(twin_id).twin_id, key.encode())
 
         def check(claim: PropertyClaim) -> None:
@@ -191,7 +192,8 @@ def proof_rights(view: View) -> ProofVisibility:
     def block_at(height: int) -> BlockContent:
         rows = comparing.transactions_of(view, height)
         header = comparing.header_at(view, height)
-        transactions, receipts = [row.signed for row in rows], [row.receipt for row in rows]
+        transactions = [row.signed for row in rows]
+        receipts = [row.receipt for row in rows]
         return BlockContent(transactions, receipts, updates_of(header, transactions, receipts))
 
     return ProofVisibility(view.visibility, block_at)
@@ -208,7 +210,8 @@ def series_attempt(
     """
     hidden = proof_rights(view).hidden_bindings(view.twin(twin_id).twin_id, series)
     record = find_private_series(view.state, twin_id, series)
-    bindings, header = record.bindings if record else (), comparing.header_at(view, height)
+    bindings = record.bindings if record else ()
+    header = comparing.header_at(view, height)
     if len(hidden) == len(bindings) and not has_public:
         code = (
             Code.SERIES_ERASED
@@ -229,7 +232,8 @@ def series_attempt(
 def _value(
     view: View, twin_id: str, key: str, version: int | None, time_us: int | None, with_author: bool
 ) -> list[Attempt]:
-    twin, rights = view.twin(twin_id), proof_rights(view)
+    twin = view.twin(twin_id)
+    rights = proof_rights(view)
     kind = state_kinds.twin_leaf_kind(key.encode("ascii", "replace"), Code.BAD_REQUEST)
     if kind is state_kinds.COMMAND:
         raise LedgerError(Code.BAD_REQUEST, "a command is proven by its update")
@@ -273,7 +277,8 @@ def _written(view: View, twin_id: str, key: str, version: int, insists: bool) ->
     if change is None:
         raise LedgerError(Code.PROPERTY_NOT_FOUND, f"{key} of {twin_id} at version {version}")
     later = view.row(changes.where(_CHANGES.version > version).order_by(_CHANGES.version).limit(1))
-    rights, leaf = proof_rights(view), comparing.changed_leaf(change)
+    rights = proof_rights(view)
+    leaf = comparing.changed_leaf(change)
     is_copied = change.copied_at_height is not None  # its own update is in a missing block
     signed = [] if is_copied else _if_permitted(view, twin_id, change.version)
     if later is None:
@@ -391,7 +396,8 @@ def _outcome(view: View, row: Row[Any]) -> Attempt:
 
 
 def _block(view: View, height: int) -> list[Attempt]:
-    block, header = chain.block(view, height), comparing.header_at(view, height)
+    block = chain.block(view, height)
+    header = comparing.header_at(view, height)
     header_alone = Attempt(
         proofs.block_transactions(height),
         lambda claim: comparing.require_header_alone(claim, header),
@@ -409,10 +415,12 @@ def _totals(
     if find_private_series(view.state, view.twin(twin_id).twin_id, series):
         scope = Scope(from_us, to_us, "hours" if hourly else "totals")
         return [series_attempt(view, twin_id, series, scope, view.height)]
-    keys, rights = covering_keys(twin_id, series, from_us, to_us, hourly=hourly), proof_rights(view)
+    keys = covering_keys(twin_id, series, from_us, to_us, hourly=hourly)
+    rights = proof_rights(view)
     for key in keys:
         rights.require_state(key.encode())
-    header, periods = comparing.header_at(view, view.height), comparing.stored_totals(view, keys)
+    header = comparing.header_at(view, view.height)
+    periods = comparing.stored_totals(view, keys)
 
     def check(claim: StateClaim) -> None:
         rights.require_no_neighbour(claim)
@@ -423,7 +431,8 @@ def _totals(
 
 
 def _record(view: View, key: bytes) -> Attempt:
-    rights, header = proof_rights(view), comparing.header_at(view, view.height)
+    rights = proof_rights(view)
+    header = comparing.header_at(view, view.height)
     rights.require_state(key)
     stored = view.state.get(key)
 

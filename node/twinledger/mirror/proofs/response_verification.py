@@ -108,13 +108,13 @@ async def for_value_at(
 
 def _gap_in_series(series: ProvenSeries, value: Value) -> str:
     """Raises unless a private hour has or had a sample. Returns what it does not show of it."""
-    sources = [(it.time_us, it.value, it.origin) for it in series.samples]
+    sources = [(sample.time_us, sample.value, sample.origin) for sample in series.samples]
     for correction in series.corrections:
-        for each in correction.changes:
-            sources.append((each.time_us, each.old, None))
-            sources += [] if each.withdrawn else [(each.time_us, each.new, correction.origin)]
+        for change in correction.changes:
+            sources.append((change.time_us, change.old, None))
+            sources += [] if change.withdrawn else [(change.time_us, change.new, correction.origin)]
     origins = [by for us, it, by in sources if us == value.time_us and same(it, value.value)]
-    if origins and any(each.kind is GapKind.DISPUTED for each in series.gaps):
+    if origins and any(gap.kind is GapKind.DISPUTED for gap in series.gaps):
         return "that the members agree: the seal of its day is disputed"
     if origins and series.gaps:
         return "all of its hour, so there may be a correction"
@@ -134,7 +134,7 @@ def private_totals(view: View, series: ProvenSeries, *, hourly: bool) -> SeriesT
     own = totals.of_series(
         view.at(series.header.height), series.twin_id, name, *period, hourly=hourly
     )
-    if any(each.kind is GapKind.MISSING for each in (*own.gaps, *series.gaps)):
+    if any(gap.kind is GapKind.MISSING for gap in (*own.gaps, *series.gaps)):
         own = replace(own, periods=series.hours, warnings=gaps.warnings(series.gaps))
     else:  # both have the same segments
         figures = [getattr(own.totals, each) for each in ("count", "numbers", "sum", "min", "max")]
@@ -161,7 +161,8 @@ async def for_link(mirror: Mirror, identity: str, link: Link) -> VerifiedRespons
     if link.properties is None:
         detail = f"the properties of that relationship were left out; ask for {link.source_id}"
         raise LedgerError(Code.ANSWER_TOO_LARGE, detail)
-    content, time_us = comparing.link_value(link.properties), link.origin.effective_time_us
+    content = comparing.link_value(link.properties)
+    time_us = link.origin.effective_time_us
     value = Value(link.key, content, time_us, link.version, link.origin)
     return await for_value(mirror, identity, link.source_id, value)
 
@@ -170,28 +171,33 @@ async def for_update(mirror: Mirror, identity: str, entry: HistoryEntry) -> Veri
     """Returns the proof of an update and of the values that it wrote, but not of earlier ones."""
     twin_id, version = entry.update.twin_id, entry.update.version
     proof = await proving.prove_update(mirror, identity, twin_id, version)
-    update, subject = _update_in(proof, twin_id, version), f"{twin_id}, version {version}"
+    update = _update_in(proof, twin_id, version)
+    subject = f"{twin_id}, version {version}"
     if not entry.update.withheld:  # else its author has the proof of more than it may read
         require_equal(update.operation, entry.update.operation, subject)
         _require_origin(update.origin, entry.update.origin, subject)
-    signed, gap = _changes(update), ""
-    for each in entry.changes:
-        if each.key in signed:
-            change = signed[each.key]
-            require_equal(change.action is Action.DELETE, each.removed, subject)
+    signed = _changes(update)
+    gap = ""
+    for value_change in entry.changes:
+        if value_change.key in signed:
+            change = signed[value_change.key]
+            require_equal(change.action is Action.DELETE, value_change.removed, subject)
             if change.action is Action.INCREMENT:
                 gap = _NO_SUM
             else:
-                require_equal(True, same(change.value, each.new), subject)
+                require_equal(True, same(change.value, value_change.new), subject)
         else:
-            require_equal(True, each.key in _FIELDS_CHANGED.get(update.kind or "", ()), subject)
+            require_equal(
+                True, value_change.key in _FIELDS_CHANGED.get(update.kind or "", ()), subject
+            )
     return VerifiedResponse(proof, gap)
 
 
 async def for_content(mirror: Mirror, identity: str, content: Content) -> VerifiedResponse:
     """Returns the proof of the update that committed to a version of a private value or file."""
     proof = await proving.prove_update(mirror, identity, content.twin_id, content.number)
-    update, subject = _update_in(proof, content.twin_id, content.number), str(content.reference)
+    update = _update_in(proof, content.twin_id, content.number)
+    subject = str(content.reference)
     put = update.operation.put_content
     require_equal((put.path, put.commitment), (content.path, content.commitment), subject)
     _require_origin(update.origin, content.origin, subject)
@@ -202,7 +208,8 @@ async def for_request(mirror: Mirror, identity: str, command: Command) -> Verifi
     """Returns the proof that a command was sent, without its answer."""
     proof = await proving.prove_update(mirror, identity, command.twin_id, command.number)
     update = _update_in(proof, command.twin_id, command.number)
-    sent, subject = update.operation.send_command, f"a request to {command.twin_id}"
+    sent = update.operation.send_command
+    subject = f"a request to {command.twin_id}"
     require_equal((sent.name, update.origin.authors[0]), (command.name, command.sender), subject)
     signed = from_message(sent.value) if sent.HasField("value") else None
     require_equal(True, same(signed, command.value), subject)
@@ -229,7 +236,8 @@ def _effects_in(block: BlockOutcomes) -> Iterator[pb.TwinUpdate]:
     for outcome in block.transactions:
         events = Receipt.decode(outcome.receipt).events
         for effect in map(EffectRecord.decode, outcome.effects):
-            event, operation = events[effect.index], effect.operation()
+            event = events[effect.index]
+            operation = effect.operation()
             yield pb.TwinUpdate(
                 twin_id=event.subject,
                 version=event.version,
@@ -271,7 +279,7 @@ def _gap_in_update(update: TwinUpdate, value: Value) -> str:
 
 def _changes(update: TwinUpdate) -> dict[str, ChangedProperty]:
     """Returns an update's last change of each key."""
-    return {f"{each.section}/{each.path}": each for each in update.changes}
+    return {f"{change.section}/{change.path}": change for change in update.changes}
 
 
 def _require_origin(proven: Origin, answered: Origin, subject: str) -> None:

@@ -192,12 +192,14 @@ class PrivateSummary:
     @property
     def needs_extra(self) -> bool:
         """Whether the mirror lacks the libraries to give you samples that you may read."""
-        return any(each.code == Code.MISSING_EXTRA.value for each in self.gaps)
+        return any(gap.code == Code.MISSING_EXTRA.value for gap in self.gaps)
 
     def doubt(self, last: Value | None) -> str | None:
         """Returns why its last sample may be another, or None."""
         later = [
-            it for it in self.gaps if it.kind in DOUBTS and (not last or last.time_us < it.to_us)
+            gap
+            for gap in self.gaps
+            if gap.kind in DOUBTS and (not last or last.time_us < gap.to_us)
         ]
         return later[-1].sentence if later else None
 
@@ -284,13 +286,13 @@ class TwinDetail:
     @property
     def values(self) -> dict[str, Value]:
         """The last sample of each series, then the properties, by key."""
-        return {each.key: each for each in (*(s.last for s in self.series), *self.properties)}
+        return {value.key: value for value in (*(s.last for s in self.series), *self.properties)}
 
     def to_json(self) -> Any:
         """Returns its JSON form, with the own names of all that is escaped."""
-        links = [(each.name, each.target_id) for each in self.outgoing]
-        links += [(each.name, each.source_id) for each in self.incoming]
-        names = names_entry((each.path for each in self.values.values()), links)
+        links = [(link.name, link.target_id) for link in self.outgoing]
+        links += [(link.name, link.source_id) for link in self.incoming]
+        names = names_entry((value.path for value in self.values.values()), links)
         return sparse_json(self, **name_entry(self.id), **names)
 
 

@@ -187,7 +187,8 @@ def transactions(
     check_limit(limit)
     if not view.visibility.whole:
         raise LedgerError(Code.ACCESS_DENIED, "a block's transactions are for admins and auditors")
-    paging, summary = Paging.resume(view, after, ("block", height), int), block(view, height)
+    paging = Paging.resume(view, after, ("block", height), int)
+    summary = block(view, height)
     if summary.transactions is None:
         raise LedgerError(Code.PRUNED, f"the mirror has only the header of block {height}")
     (previous,) = paging.position or (-1,)
@@ -217,7 +218,7 @@ def transaction(view: View, transaction_id: bytes) -> Transaction:
         raise LedgerError(Code.TRANSACTION_NOT_FOUND, transaction_id.hex())
     transaction = _transaction(view, row, block(view, row.height).time_us)
     # One trigger transaction names the twins of many members, and an effect gives its id away.
-    is_trigger = any(each.kind is EventKind.RULE_TRIGGERED for each in transaction.events)
+    is_trigger = any(event.kind is EventKind.RULE_TRIGGERED for event in transaction.events)
     if is_trigger and not view.visibility.whole:
         raise LedgerError(Code.TRANSACTION_NOT_FOUND, transaction_id.hex())
     return transaction
@@ -240,7 +241,8 @@ def _summary(view: View, row: Row[Any]) -> BlockSummary:
 
 
 def _transaction(view: View, row: Row[Any], block_time_us: int) -> Transaction:
-    receipt, authors = Receipt.decode(row.receipt), tuple(row.authors.split())
+    receipt = Receipt.decode(row.receipt)
+    authors = tuple(row.authors.split())
     readable = view.visibility.whole or view.reader.identity in authors
     content = body_of(row.signed) if readable else None
     operations = () if content is None else tuple(content[1].operations)
@@ -254,7 +256,7 @@ def _transaction(view: View, row: Row[Any], block_time_us: int) -> Transaction:
         code=row.code,
         failed_operation=row.failed_operation,
         operations=operations,
-        sentences=tuple(describe(each, done=receipt.committed) for each in operations),
+        sentences=tuple(describe(operation, done=receipt.committed) for operation in operations),
         events=receipt.events,
         firings=tuple(firings(receipt.events, _failures(view, row, receipt))),
         approval_attempts=_attempts_after(view, row, receipt),

@@ -49,7 +49,9 @@ class ConcurrencyLimiter:
         own_member: str,
     ) -> None:
         """`name` is the plural for errors; one identity may have `of_one` turns at once."""
-        self._name, self._of_one, self._waiting_s = name, of_one, waiting_s
+        self._name = name
+        self._of_one = of_one
+        self._waiting_s = waiting_s
         self._own_member = own_member
         self._turns = asyncio.Semaphore(at_once)
         self._shares: dict[str, _Share] = {}

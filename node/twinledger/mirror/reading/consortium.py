@@ -87,7 +87,7 @@ def delegates(view: View, member: str, limit: int) -> list[str]:
     query = query.where(table.identity > f"{member}/", table.identity < f"{member}0")
     listed = (each for (each,) in view.rows(query.order_by(table.identity).limit(PAGE_MAX)))
     records = filter(None, (find_identity(view.state, each) for each in listed))
-    return [each.identity for each in islice((x for x in records if x.valid_at(now_us)), limit)]
+    return [record.identity for record in islice((x for x in records if x.valid_at(now_us)), limit)]
 
 
 def fleet(view: View, member: str) -> Fleet:
@@ -103,7 +103,8 @@ def identities(
 ) -> Page[IdentityRecord]:
     """Returns the identities of one member or of all, by name."""
     check_limit(limit)
-    paging, table = Paging.resume(view, after, ("identities", member), str), schema.identities.c
+    paging = Paging.resume(view, after, ("identities", member), str)
+    table = schema.identities.c
     query = select(table.identity)
     if member is not None:
         query = query.where(table.member == names.member(member))
@@ -115,7 +116,8 @@ def identities(
 def proposals(view: View, *, limit: int = 100, after: str | None = None) -> Page[ProposalDetail]:
     """Returns proposals, the newest first."""
     check_limit(limit)
-    paging, newest = Paging.resume(view, after, "proposals", int), stored.count(view.state)
+    paging = Paging.resume(view, after, "proposals", int)
+    newest = stored.count(view.state)
     first = min(newest, paging.position[0] - 1) if paging.position else newest
     numbers, last = split(range(first, 0, -1), limit, lambda number: [number])
     return paging.page([proposal(view, number) for number in numbers], last)
@@ -127,8 +129,10 @@ def open_among(view: View, numbers: Iterable[int]) -> int:
 
 
 def _still_open(view: View, numbers: Iterable[int]) -> Iterator[int]:
-    consortium, agreed, time_us = current(view), protocol(view), view.visibility.time_us
-    for record in filter(None, (stored.find_proposal(view.state, each) for each in numbers)):
+    consortium = current(view)
+    agreed = protocol(view)
+    time_us = view.visibility.time_us
+    for record in filter(None, (stored.find_proposal(view.state, number) for number in numbers)):
         if record.status_in(consortium, agreed, view.newest_height, time_us) == Status.OPEN:
             yield record.number
 
@@ -149,7 +153,8 @@ def proposal(view: View, number: int) -> ProposalDetail:
     record = stored.find_proposal(view.state, number) if number > 0 else None
     if record is None:
         raise LedgerError(Code.PROPOSAL_NOT_FOUND, str(number))
-    consortium, agreed = current(view), protocol(view)
+    consortium = current(view)
+    agreed = protocol(view)
     status = record.status_in(consortium, agreed, view.newest_height, view.visibility.time_us)
     if status != Status.OPEN:
         return ProposalDetail(record, status, meaning=tuple(meaning(record.change)))

@@ -107,7 +107,8 @@ def _permitted(
     view: View, records: Sequence[Content], own_member: MemberName
 ) -> list[ContentDetail]:
     """Returns records with their units or refusals."""
-    models, details = models_of(view), []
+    models = models_of(view)
+    details = []
     for record in records:
         try:
             permit(view, record.reference, own_member)
@@ -130,7 +131,7 @@ async def open_all(
     except LedgerError as error:
         return _refused(await mirror.ask(identity, _permitted, records, mirror.member), error)
     details = await mirror.ask(identity, _permitted, records, mirror.member)
-    wanted = [each.record.reference for each in details if each.refusal is None]
+    wanted = [detail.record.reference for detail in details if detail.refusal is None]
     if not wanted:
         return details
     try:
@@ -139,7 +140,7 @@ async def open_all(
     except LedgerError as error:
         return _refused(details, error)
     answers = iter(opened)
-    return [each if each.refusal else _filled(each, next(answers)) for each in details]
+    return [detail if detail.refusal else _filled(detail, next(answers)) for detail in details]
 
 
 async def open_one(mirror: Mirror, identity: str, record: Content) -> ContentDetail:
@@ -151,7 +152,7 @@ async def open_one(mirror: Mirror, identity: str, record: Content) -> ContentDet
 
 
 def _refused(details: Sequence[ContentDetail], error: LedgerError) -> list[ContentDetail]:
-    return [replace(each, refusal=each.refusal or error.code.value) for each in details]
+    return [replace(detail, refusal=detail.refusal or error.code.value) for detail in details]
 
 
 def _filled(detail: ContentDetail, opened: OpenedContent) -> ContentDetail:
@@ -191,4 +192,4 @@ async def holders(mirror: Mirror, identity: str, twin_id: str, path: str) -> lis
     async with mirror.at_node(identity) as ledger:
         every = await ledger.content.status(twin_id, path)
     # The others lie below the path, and may be hidden.
-    return [each for status in every if status.path == path for each in status.holders]
+    return [holder for status in every if status.path == path for holder in status.holders]

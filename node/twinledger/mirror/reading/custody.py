@@ -26,7 +26,7 @@ from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
 
 CREATION: Final = "creation"
-_REPORTS: Final = [each.value for each in CustodyKind if each.is_report]
+_REPORTS: Final = [kind.value for kind in CustodyKind if kind.is_report]
 _ENTERING: Final = EventKind.TWIN_HANDED_OVER.value, EventKind.CUSTODY_REPORTED.value
 _ENTRY: Final = schema.custody_entries.c
 _CHANGE: Final = schema.changes.c
@@ -161,7 +161,8 @@ def _owner_legs(rows: Sequence[Any], first_entry: Any = None) -> Iterator[Leg]:
 
     A sale counts from its stated time, but not before the previous sale or after its own block.
     """
-    leg, end_us = None, first_entry and first_entry.since_us
+    leg = None
+    end_us = first_entry and first_entry.since_us
     for row in rows:
         from_us = None if row.version == 1 else min(row.time_us, row.block_time_us)
         if leg is not None and from_us is not None:
@@ -187,21 +188,24 @@ def _is_before(sale: Any, from_us: int, entry: Any) -> bool:
 
 def tenures(view: View, twin_ids: Sequence[str], holder: Holder) -> dict[str, list[Tenure]]:
     """Returns for each twin who had it at every time, in order. It ignores rights."""
-    owners, entries = _owners(view, twin_ids), defaultdict[str, list[Any]](list)
+    owners = _owners(view, twin_ids)
+    entries = defaultdict[str, list[Any]](list)
     if holder is Holder.CUSTODIAN:
         names = ("twin_id", "giver", "receiver", "since_us", "height", "transaction_index")
         query = _starts(view).with_only_columns(*(_ENTRY[name] for name in names))
         query = query.where(_ENTRY.twin_id.in_(listed_ids(view, twin_ids)))
         for row in view.rows(query.order_by(_ENTRY.twin_id, _ENTRY.number)):
             entries[row.twin_id].append(row)
-    return {each: _tenures(owners[each], entries[each]) for each in twin_ids}
+    return {twin_id: _tenures(owners[twin_id], entries[twin_id]) for twin_id in twin_ids}
 
 
 def _tenures(owners: Sequence[Any], entries: Sequence[Any]) -> list[Tenure]:
     legs = _owner_legs(owners, entries[0] if entries else None)
     starts = [(INT_MIN, "")]
-    starts += [(INT_MIN if it.from_us is None else it.from_us, it.member * it.exact) for it in legs]
-    starts += [(each.since_us, each.receiver) for each in entries]
+    starts += [
+        (INT_MIN if leg.from_us is None else leg.from_us, leg.member * leg.exact) for leg in legs
+    ]
+    starts += [(entry.since_us, entry.receiver) for entry in entries]
     result = list[Tenure]()
     for (from_us, member), (to_us, _) in pairwise([*starts, (INT_MAX, "")]):
         if from_us < to_us:
@@ -214,4 +218,6 @@ def _tenures(owners: Sequence[Any], entries: Sequence[Any]) -> list[Tenure]:
 def custodian_at(view: View, twin_id: str, time_us: int) -> str:
     """Returns who had a twin at a time; empty if the mirror does not know. It ignores rights."""
     every = tenures(view, [twin_id], Holder.CUSTODIAN)[twin_id]
-    return next((it.member for it in every if time_us < it.period.to_us), every[-1].member)
+    return next(
+        (tenure.member for tenure in every if time_us < tenure.period.to_us), every[-1].member
+    )

@@ -59,14 +59,16 @@ def get(view: View, twin_id: str, *, time_us: int | None = None) -> TwinDetail:
     Raises:
         LedgerError: BAD_TWIN_ID, or TWIN_NOT_FOUND, also for a hidden twin.
     """
-    twin, moment = view.twin(twin_id), Moment.of(view, time_us)
+    twin = view.twin(twin_id)
+    moment = Moment.of(view, time_us)
     if moment.from_history:
         twin = _earlier_record(moment, twin)
-    models, commands = models_of(view), _commands(moment, twin.twin_id)
+    models = models_of(view)
+    commands = _commands(moment, twin.twin_id)
     private = bindings.of_twin(view, twin.twin_id)
     every = sorted(_parts(moment, twin.twin_id, private), key=attrgetter("key"))
     contents = _contents(moment, twin.twin_id)
-    keys = (*commands, *(each.path for each in contents), *(part.key for part in every))
+    keys = (*commands, *(content.path for content in contents), *(part.key for part in every))
     keys += tuple(bindings.keys_of_twin(view, twin.twin_id))
     readable = {key for key in keys if view.visibility.reads(twin.twin_id, key)}
     parts = _described(view, twin, [part for part in every if part.key in readable])
@@ -86,7 +88,7 @@ def get(view: View, twin_id: str, *, time_us: int | None = None) -> TwinDetail:
         properties=tuple(_under(parts, *(f"{section}/" for section in Section))),
         series=tuple(_series(moment, twin.twin_id, last) for last in _under(parts, SERIES_PREFIX)),
         commands=tuple(command for key, command in commands.items() if key in readable),
-        contents=tuple(each for each in contents if each.path in readable),
+        contents=tuple(content for content in contents if content.path in readable),
         outgoing=_marked(moment, outgoing),
         incoming=_marked(moment, incoming[:INCOMING_MAX]),
         more_incoming=len(incoming) > INCOMING_MAX,
@@ -94,7 +96,7 @@ def get(view: View, twin_id: str, *, time_us: int | None = None) -> TwinDetail:
         partial=partial,
         height=view.height,
         time_us=time_us,
-        private_series=tuple(_private(moment, each) for each in private),
+        private_series=tuple(_private(moment, bound) for bound in private),
         custodian=_custodian(moment, twin.twin_id),
     )
 
@@ -112,21 +114,25 @@ def one_value(
 
     It is what `get` has there, but the twin's other values are not read: they may be large.
     """
-    twin, moment = view.twin(twin_id), Moment.of(view, time_us)
+    twin = view.twin(twin_id)
+    moment = Moment.of(view, time_us)
     if moment.from_history:
         twin = _earlier_record(moment, twin)
     readable = [key for key in keys if view.visibility.reads(twin.twin_id, key)]
     for key in readable:
         if value := fetching.readable_values(moment, [twin_id], key).get(twin_id):
             return _described(view, twin, [value])[0]
-    return next((each for each in _contents(moment, twin.twin_id) if each.path in readable), None)
+    return next(
+        (content for content in _contents(moment, twin.twin_id) if content.path in readable), None
+    )
 
 
 def retired_among(
     view: View, twin_ids: Collection[str], time_us: int | None = None
 ) -> frozenset[str]:
     """Returns those of some twins that the reader sees and that are retired, now or at a time."""
-    twin, ids = alias(schema.twins, "retired_among").c, sorted(twin_ids)
+    twin = alias(schema.twins, "retired_among").c
+    ids = sorted(twin_ids)
     was_retired = Moment.of(view, time_us).field(twin.twin_id, "retired")
     query = select(twin.twin_id).where(twin.retired, was_retired, rights.sees(view, twin.twin_id))
     return frozenset(
@@ -140,35 +146,36 @@ def retired_among(
 
 def _marked(moment: Moment, links: Sequence[Link]) -> tuple[Link, ...]:
     """Returns relationships with their properties, and the marks of their retired ends."""
-    ends = {end for each in links for end in (each.source_id, each.target_id)}
+    ends = {end for link in links for end in (link.source_id, link.target_id)}
     retired = retired_among(moment.view, ends, moment.time_us) if ends else ()
-    properties = link_properties.of_links(moment, [(each.source_id, each.key) for each in links])
+    properties = link_properties.of_links(moment, [(link.source_id, link.key) for link in links])
     return tuple(
         replace(
-            each,
-            source_retired=each.source_id in retired,
-            target_retired=each.target_id in retired,
-            properties=properties.get((each.source_id, each.key), {}),
+            link,
+            source_retired=link.source_id in retired,
+            target_retired=link.target_id in retired,
+            properties=properties.get((link.source_id, link.key), {}),
         )
-        for each in links
+        for link in links
     )
 
 
 def _described(view: View, twin: TwinRecord, parts: Sequence[Value]) -> list[Value]:
     """Returns values with their display names, and the units in which they were written."""
-    models, change = models_of(view), schema.changes.c
+    models = models_of(view)
+    change = schema.changes.c
     described = [models.described(twin.model, part) for part in parts]
     if not any(each.unit for each in described):
         return described
     query = select(func.max(change.version)).filter_by(twin_id=twin.twin_id, key="model")
     migrated = view.scalar(query) or 0
     is_earlier = twin.model != view.twin(twin.twin_id).model  # a late value may be of a later one
-    for index, each in enumerate(described):
-        if each.unit and each.segment_height and migrated > 1:
-            described[index] = units.as_written(view, {twin.twin_id: each})[twin.twin_id]
-        if each.unit and each.version is not None and (each.version < migrated or is_earlier):
-            earlier = history.model_at(view, twin.twin_id, version=each.version)
-            described[index] = replace(each, unit=models.unit(earlier, each.key) or each.unit)
+    for index, value in enumerate(described):
+        if value.unit and value.segment_height and migrated > 1:
+            described[index] = units.as_written(view, {twin.twin_id: value})[twin.twin_id]
+        if value.unit and value.version is not None and (value.version < migrated or is_earlier):
+            earlier = history.model_at(view, twin.twin_id, version=value.version)
+            described[index] = replace(value, unit=models.unit(earlier, value.key) or value.unit)
     return described
 
 
@@ -178,11 +185,9 @@ def _under(parts: Sequence[Value], *prefixes: str) -> list[Value]:
 
 def _earlier_record(moment: Moment, twin: TwinRecord) -> TwinRecord:
     """Returns a twin's record with the own fields and the version of a moment."""
-    view, table, change = (
-        moment.view,
-        alias(schema.twins, "earlier_record"),
-        alias(schema.changes, "earlier_record"),
-    )
+    view = moment.view
+    table = alias(schema.twins, "earlier_record")
+    change = alias(schema.changes, "earlier_record")
     version = view.scalar(select(moment.version(table)).where(table.c.twin_id == twin.twin_id))
     if not version:
         detail = f"{twin.twin_id} was created after height {view.height}"
@@ -216,7 +221,8 @@ def _parts(moment: Moment, twin_id: str, private: Sequence[Bound]) -> Iterator[V
 
 
 def _series(moment: Moment, twin_id: str, last: Value) -> SeriesSummary:
-    view, rows = moment.view, Rows.current(last.key)
+    view = moment.view
+    rows = Rows.current(last.key)
     table = rows.table
     query = rows.of(twin_id, table.c.count, table.c.earliest_us, moment.covers(table))
     count, earliest_us, covered = view.row(query) or (0, 0, False)  # all may be withdrawn by now
@@ -227,7 +233,8 @@ def _series(moment: Moment, twin_id: str, last: Value) -> SeriesSummary:
         ((count, earliest_us),) = view.rows(query.where(time_us <= last.time_us))
         need = Need(twin_id, (0, last.time_us + 1), series=last.path, height=view.height)
         count += moved_count(view, need)
-    period, log = latest.until(moment), Log.of(view, twin_id, last.key)
+    period = latest.until(moment)
+    log = Log.of(view, twin_id, last.key)
     if log and (sums := log.sums(period)):
         earliest_us = min(earliest_us, sums.earliest_us) if count else sums.earliest_us
         count += sums.samples
@@ -255,16 +262,19 @@ def last_sample_warnings(
         LedgerError: SERIES_IS_PRIVATE, SERIES_ERASED or CONTENT_UNAVAILABLE, if that is why the
             reader has got none.
     """
-    moment, series = Moment.of(view, time_us), path_values.private_series(view, [twin_id], path)
+    moment = Moment.of(view, time_us)
+    series = path_values.private_series(view, [twin_id], path)
     period = latest.until(moment)
-    for each in () if has_value else series:
-        by_kind = {gap.kind: gap for gap in gaps.of_series(view, each, period)}
-        if bindings.needs_extra(view, each.bindings):
+    for bound in () if has_value else series:
+        by_kind = {gap.kind: gap for gap in gaps.of_series(view, bound, period)}
+        if bindings.needs_extra(view, bound.bindings):
             raise gaps.extra_needed()
         if GapKind.MISSING in by_kind:
             raise LedgerError(Code.CONTENT_UNAVAILABLE, by_kind[GapKind.MISSING].sentence[:-1])
-        if GapKind.EXPIRED in by_kind or any(gaps.overlaps(it, period) for it in each.hidden):
-            raise gaps.refusal(view, each, period)
+        if GapKind.EXPIRED in by_kind or any(
+            gaps.overlaps(binding, period) for binding in bound.hidden
+        ):
+            raise gaps.refusal(view, bound, period)
     return gaps.fleet_warnings(latest.doubts(moment, series))
 
 
@@ -283,10 +293,10 @@ def _contents(moment: Moment, twin_id: TwinId) -> list[Content]:
     leaves = leaf_records(moment.view.state.scan, twin_id, [CONTENT])
     every: list[Content] = twin_content(twin_id, leaves)[CONTENT.plural]
     contents = (
-        each
-        if _is_reached(moment, each.origin)
-        else history.last_put(moment.view, each, moment.time_us)
-        for each in every
+        content
+        if _is_reached(moment, content.origin)
+        else history.last_put(moment.view, content, moment.time_us)
+        for content in every
     )
     return sorted(filter(None, contents), key=attrgetter("path"))
 
@@ -304,11 +314,9 @@ def _link(source_id: str, part: Value) -> Link:
 
 def _incoming(moment: Moment, twin_id: str) -> list[Link]:
     """Returns the first readable relationships to a twin, and one more if there are more."""
-    view, links, change = (
-        moment.view,
-        alias(schema.relationships, "incoming"),
-        alias(schema.changes, "incoming"),
-    )
+    view = moment.view
+    links = alias(schema.relationships, "incoming")
+    change = alias(schema.changes, "incoming")
     key = fetching.link_key(links)
     candidates = select(links.c.source_id, key.label("key")).where(links.c.target_id == twin_id)
     ending = f"/{twin_id}"

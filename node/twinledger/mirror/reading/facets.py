@@ -51,7 +51,8 @@ _STRAY_GAP_US: Final = 366 * DAY_US
 
 def models_in_use(view: View) -> tuple[ModelInUse, ...]:
     """Returns the models of visible twins, the most used first."""
-    models, used = models_of(view), twins_by_model(view)[:MODELS_MAX]
+    models = models_of(view)
+    used = twins_by_model(view)[:MODELS_MAX]
     return tuple(ModelInUse(model, models.label(model), twins) for model, twins in used)
 
 
@@ -63,7 +64,8 @@ def twins_by_model(view: View) -> list[tuple[str, int]]:
 
 def _counts_by_model(view: View) -> Counter[str]:
     """Takes a restricted reader's own twins from the stored counts, and examines the exceptions."""
-    counts, twin = schema.twin_counts.c, alias(schema.twins, "twins_by_model").c
+    counts = schema.twin_counts.c
+    twin = alias(schema.twins, "twins_by_model").c
     stored = select(counts.model, func.sum(counts.count)).group_by(counts.model)
     counted = select(twin.model, func.count()).group_by(twin.model)
     if view.visibility.whole:
@@ -72,7 +74,8 @@ def _counts_by_model(view: View) -> Counter[str]:
         counted = counted.where(twin.twin_id.in_(rights.candidates(view)))
         terms = [(1, counted.where(rights.sees(view, twin.twin_id)))]
     else:
-        counted, member = counted.where(twin.twin_id.in_(exceptions)), view.reader.member
+        counted = counted.where(twin.twin_id.in_(exceptions))
+        member = view.reader.member
         terms = [
             (1, stored.where(counts.owner == member)),
             (-1, counted.where(twin.owner + "" == member)),  # so that no index of owners is used
@@ -95,7 +98,9 @@ def most_held(view: View, where: Filter = EVERY_TWIN) -> list[Quantity]:
     Cut a menu in this order, or one twin with many early names would crowd out all others. A unit
     is given only if all models that name one agree.
     """
-    models, by_key, holders = models_of(view), dict[str, list[Quantity]](), Counter[str]()
+    models = models_of(view)
+    by_key = dict[str, list[Quantity]]()
+    holders = Counter[str]()
     for model, ids in _examined(view, where, TWINS_EXAMINED):
         for table, key in _holders():
             held = select(key.label("key"), table.c.number).where(
@@ -118,19 +123,24 @@ def most_held(view: View, where: Filter = EVERY_TWIN) -> list[Quantity]:
 
 def _private_series(view: View, ids: Select[Any] | list[str]) -> tuple[Counter[str], list[Bound]]:
     """Returns how many of some twins have each private series, and a few series of each name."""
-    counts, examples = Counter[str](), list[Bound | None]()
+    counts = Counter[str]()
+    examples = list[Bound | None]()
     for twin_id, key in bindings.keys_by_twin(view, ids):
         counts[key] += 1
         if counts[key] <= _PRIVATE_EXAMPLES and len(examples) < QUANTITIES_MAX:
             examples.append(bindings.find(view, twin_id, key))
-    return counts, [each for each in examples if each]
+    return counts, [example for example in examples if example]
 
 
 def _private_quantities(view: View, ids: Select[Any]) -> Iterator[tuple[str, int, bool]]:
     """Yields each private series of some twins, how many have it, and whether it may be numeric."""
     counts, examples = _private_series(view, ids)
     sums = fleet.sums(view, examples, ALWAYS)
-    seen = {(it.key, sums[it.number].numbers > 0) for it in examples if it.number in sums}
+    seen = {
+        (example.key, sums[example.number].numbers > 0)
+        for example in examples
+        if example.number in sums
+    }
     for key, twins in counts.most_common(QUANTITIES_MAX):
         yield key, twins, (key, True) in seen or (key, False) not in seen
 
@@ -176,7 +186,8 @@ def _examined(view: View, where: Filter, twins: int) -> Iterator[tuple[str, Sele
 
 def _holders() -> list[tuple[FromClause, Sql]]:
     """Returns the tables of properties and of series, each with the key of a row."""
-    properties, series = alias(schema.properties, "holders"), alias(schema.series, "holders")
+    properties = alias(schema.properties, "holders")
+    series = alias(schema.series, "holders")
     return [
         (properties, properties.c.section + "/" + properties.c.path),
         (series, SERIES_PREFIX + series.c.name),
@@ -184,9 +195,9 @@ def _holders() -> list[tuple[FromClause, Sql]]:
 
 
 def _united(quantities: Sequence[Quantity]) -> Quantity:
-    units = {each.unit for each in quantities if each.unit}
-    label = next((each.label for each in quantities if each.label), "")
-    numeric = any(each.numeric for each in quantities)
+    units = {quantity.unit for quantity in quantities if quantity.unit}
+    label = next((quantity.label for quantity in quantities if quantity.label), "")
+    numeric = any(quantity.numeric for quantity in quantities)
     return Quantity(quantities[0].key, numeric, units.pop() if len(units) == 1 else "", label)
 
 
@@ -195,11 +206,12 @@ def _outer_times(view: View, ids: Select[Any] | list[str]) -> Iterator[tuple[int
     latest_us = chain.block(view, view.height).time_us + DAY_US
     _, private = _private_series(view, ids)
     sums = fleet.sums(view, private, Period.of(_EARLIEST_US, None))
-    for one in private:
-        if own := sums.get(one.number):
-            yield from ((own.earliest_us, one.twin_id), (own.latest_us, one.twin_id))
+    for bound in private:
+        if own := sums.get(bound.number):
+            yield from ((own.earliest_us, bound.twin_id), (own.latest_us, bound.twin_id))
     links, changes = (alias(each, "outer_times") for each in (schema.relationships, schema.changes))
-    twins, plausible = tuple(ids) if isinstance(ids, list) else ids, (_EARLIEST_US, latest_us + 1)
+    twins = tuple(ids) if isinstance(ids, list) else ids
+    plausible = (_EARLIEST_US, latest_us + 1)
     first = Need(twins, plausible, Take.FIRST, _STRAY_TIMES_MAX + 1)
     samples = sample_values.at_height(
         view, "outer_times", [first, Need(twins, plausible, Take.LAST)]

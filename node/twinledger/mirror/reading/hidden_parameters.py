@@ -99,7 +99,8 @@ def _with_times(driver: Any, query: str, parameters: Mapping[str, object]) -> An
     """Returns one statement for all public buckets of a chart, which differ only in their times."""
     times = [name for name, it in parameters.items() if isinstance(it, int) and it >= _TIME_US_MIN]
     others = {name: it for name, it in parameters.items() if name not in times}
-    repeated, key = _tables[driver].repeated, f"{query}{others}"
+    repeated = _tables[driver].repeated
+    key = f"{query}{others}"
     if key not in repeated:
         query = query.replace("%%", "%%%%")
         for name in times:
@@ -112,7 +113,8 @@ def _without_values(driver: Any, query: Any, parameters: Any) -> Any:
     """Copies a statement's parameters to the table, and returns one that refers to them."""
     if not parameters:
         return query if parameters is None else query % ()
-    table, transformer = _tables[driver], Transformer(driver)
+    table = _tables[driver]
+    transformer = Transformer(driver)
 
     def reference(value: object) -> str:
         if value is None:

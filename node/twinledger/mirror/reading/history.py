@@ -82,7 +82,8 @@ def of_twin(
     """
     check_limit(limit)
     question = (twin_id, None)  # as it is hashed into the cursors of earlier releases
-    twin, paging = view.twin(twin_id), Paging.resume(view, after, question, int)
+    twin = view.twin(twin_id)
+    paging = Paging.resume(view, after, question, int)
     query = _locations().where(_UPDATES.twin_id == twin_id, _UPDATES.height <= paging.view.height)
     if paging.position:
         query = query.where(_UPDATES.version < paging.position[0])
@@ -94,12 +95,14 @@ def of_twin(
 
 def _resumable(view: View, twin_id: str, updates: Sequence[TwinUpdate]) -> list[TwinUpdate]:
     """Returns a twin's updates with cursors from which a stream drops none of its later ones."""
-    following = _UPDATES.version.in_([each.version + 1 for each in updates])
+    following = _UPDATES.version.in_([update.version + 1 for update in updates])
     rows = view.rows(_locations().where(_UPDATES.twin_id == twin_id, following))
     cursors = {row.version: _cursor_of(row) for row in rows}
     return [
-        before_its_transaction(each) if cursors.get(each.version + 1) == each.cursor else each
-        for each in updates
+        before_its_transaction(update)
+        if cursors.get(update.version + 1) == update.cursor
+        else update
+        for update in updates
     ]
 
 
@@ -138,7 +141,7 @@ def timeline(
     ]
     rows.sort(key=_position_of, reverse=True)
     updates, last = _first_updates(view, rows, examined, limit, until_us)
-    entries = [_entries(view, TwinId(each.twin_id), [each])[0] for each in updates]
+    entries = [_entries(view, TwinId(update.twin_id), [update])[0] for update in updates]
     return Timeline(paging.page(entries, last and _position_of(last)), has_all_links)
 
 
@@ -152,9 +155,11 @@ def _first_updates(
     view: View, rows: Sequence[Row[Any]], examined: int, limit: int, until_us: int | None
 ) -> tuple[list[TwinUpdate], Row[Any] | None]:
     """Returns a page's updates and, if more rows follow, the last row that it has used up."""
-    updates, used = list[TwinUpdate](), 0
+    updates = list[TwinUpdate]()
+    used = 0
     for message in _read(view, rows[:examined], BYTES_MAX):
-        update, used = TwinUpdate.from_message(view.visibility.update(message)), used + 1
+        update = TwinUpdate.from_message(view.visibility.update(message))
+        used = used + 1
         if until_us is None or _first_time_us(update) <= until_us:
             updates.append(update)
         if len(updates) == limit:
@@ -189,7 +194,8 @@ def sample_marks(view: View, update: TwinUpdate, key: str, time_us: int) -> tupl
 
 def model_at(view: View, twin_id: str, *, version: int = INT_MAX, height: int = INT_MAX) -> str:
     """Returns a twin's model at a version or after a block; its present one if that is unknown."""
-    present, change = view.twin(twin_id).model, schema.changes.c
+    present = view.twin(twin_id).model
+    change = schema.changes.c
     query = select(change.text).where(change.twin_id == twin_id, change.key == "model")
     query = query.where(change.version <= version, change.height <= height)
     query = query.order_by(change.version.desc()).limit(1)
@@ -201,7 +207,7 @@ def of_transaction(view: View, height: int, index: int, operations: range) -> li
     """Returns the readable updates that some operations of a transaction made."""
     messages = (x for x in updates_in(view, height, index)[0] if x.operation_index in operations)
     updates = map(TwinUpdate.from_message, disclosed(view, messages))
-    return [_entries(view.briefly(), TwinId(each.twin_id), [each])[0] for each in updates]
+    return [_entries(view.briefly(), TwinId(update.twin_id), [update])[0] for update in updates]
 
 
 def last_put(view: View, content: Content, until_us: int | None) -> Content | None:
@@ -231,7 +237,9 @@ def of_version(view: View, twin_id: str, version: int) -> HistoryEntry:
     rows = view.rows(_locations().where(_UPDATES.twin_id == twin_id, _UPDATES.version == version))
     if not rows:
         raise LedgerError(Code.PRUNED, "the mirror lacks the block of that update")
-    updates = [TwinUpdate.from_message(view.visibility.update(each)) for each in _read(view, rows)]
+    updates = [
+        TwinUpdate.from_message(view.visibility.update(update)) for update in _read(view, rows)
+    ]
     return _entries(view, twin.twin_id, _resumable(view, twin_id, updates))[0]
 
 
@@ -252,7 +260,7 @@ def recent(view: View, *, limit: int = 10) -> tuple[HistoryEntry, ...]:
     newest = query.order_by(*(column.desc() for column in _POSITION))
     rows = view.rows(newest.limit(limit if view.visibility.whole else PAGE_MAX))
     updates = map(TwinUpdate.from_message, islice(disclosed(view, _read(view, rows)), limit))
-    return tuple(_entries(view, TwinId(each.twin_id), [each])[0] for each in updates)
+    return tuple(_entries(view, TwinId(update.twin_id), [update])[0] for update in updates)
 
 
 def updates_after(
@@ -279,14 +287,15 @@ def updates_after(
     """
     watched = _watched(view, twin_ids, prefix)
     if kinds is not None:
-        watched.append((_UPDATES.kind + "").in_([each.value for each in kinds]))
+        watched.append((_UPDATES.kind + "").in_([kind.value for kind in kinds]))
     newest = Cursor(view.height, WHOLE_BLOCK)
     if cursor is None:
         return UpdateBatch((), newest, complete=True)
     _check_cursor(view, cursor)
     limit = limit or PAGE_MAX
     end = Cursor(min(view.height, cursor.height + BLOCKS_EXAMINED), WHOLE_BLOCK)
-    transaction, query = tuple_(*_POSITION[:2]), _locations().where(*watched)
+    transaction = tuple_(*_POSITION[:2])
+    query = _locations().where(*watched)
     query = query.where(
         transaction > sql_position(cursor.height, cursor.index),
         _UPDATES.height.between(cursor.height, end.height),
@@ -306,7 +315,8 @@ def updates_after(
 
 def _watched(view: View, twin_ids: Sequence[str], prefix: str) -> list[Sql]:
     check_limit(max(1, len(twin_ids)), WATCHED_MAX, "the number of twins")
-    ids, twin_id = [names.twin_id(each) for each in twin_ids], _UPDATES.twin_id
+    ids = [names.twin_id(each) for each in twin_ids]
+    twin_id = _UPDATES.twin_id
     # As an expression, the id does not draw the database to the twins' whole histories.
     named: list[Sql] = [(twin_id + "").in_(ids)] if ids else []
     if names.twin_id_prefix(prefix):
@@ -384,7 +394,9 @@ def _first_time_us(update: TwinUpdate) -> int:
 
 def _entries(view: View, twin_id: TwinId, updates: Sequence[TwinUpdate]) -> list[HistoryEntry]:
     """Returns one twin's updates with their sentences and changes."""
-    versions = [each.version for each in updates if each.kind not in (None, "record")]
+    versions = [
+        twin_update.version for twin_update in updates if twin_update.kind not in (None, "record")
+    ]
     changes: dict[int, list[ValueChange]] = {version: [] for version in versions}
     for version, change in _changes(view, twin_id, versions) if versions else ():
         changes[version].append(change)
@@ -406,7 +418,8 @@ def _changes(
     One is left out if its value is unknown, or too large for the view. The new values have no more
     characters than their transactions allow.
     """
-    change, earlier = schema.changes.c, alias(schema.changes, "changes")
+    change = schema.changes.c
+    earlier = alias(schema.changes, "changes")
 
     def old(column: Sql, key: Sql | str, version: Sql | int) -> Select[Any]:
         of_key = select(column).where(earlier.c.twin_id == twin_id, earlier.c.key == key)

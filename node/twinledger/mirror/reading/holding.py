@@ -77,7 +77,8 @@ class Holding:
 
     def may_include(self, twin_id: Sql) -> list[Sql]:
         """Returns conditions that every twin with a share meets."""
-        change, entry = alias(schema.changes, "holding").c, alias(schema.custody_entries, "held").c
+        change = alias(schema.changes, "holding").c
+        entry = alias(schema.custody_entries, "held").c
 
         def owned(member: str) -> Sql:
             query = select(change.version).where(change.twin_id == twin_id, change.key == "owner")
@@ -99,11 +100,13 @@ class Holding:
             LedgerError: BAD_REQUEST for too many.
         """
         wanted = {Holder.CUSTODIAN: self.held_by, Holder.OWNER: self.owned_by}
-        shares, unknown = [Share(each, "", period) for each in twin_ids], set[str]()
+        shares = [Share(twin_id, "", period) for twin_id in twin_ids]
+        unknown = set[str]()
         for holder, member in wanted.items():
             if not member and holder is not self.group_by:
                 continue
-            whole, shares = shares, []
+            whole = shares
+            shares = []
             for share, (own, part) in _with_tenures(view, whole, holder):
                 if not own:
                     unknown.add(share.twin_id)

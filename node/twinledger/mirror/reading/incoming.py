@@ -23,7 +23,8 @@ NAMES_MAX: Final = 500
 
 def links_ever(view: View, twin_id: str) -> tuple[Select[Any], bool]:
     """Returns a query for `source_id` and `key` of the readable links, and whether it has all."""
-    links, changes = alias(schema.relationships, "to_twin"), alias(schema.changes, "to_twin")
+    links = alias(schema.relationships, "to_twin")
+    changes = alias(schema.changes, "to_twin")
     names = list(islice(_removed_names(view), NAMES_MAX + 1))
     keys = [f"{RELATIONSHIP_PREFIX}{name}/{twin_id}" for name in names[:NAMES_MAX]]
     key = fetching.link_key(links).label("key")
@@ -45,7 +46,8 @@ def updates(view: View, twin_id: str) -> tuple[Select[Any], bool]:
     count = view.scalar(select(func.count()).select_from(readable.limit(LINKS_MAX + 1).subquery()))
     ordered = readable.order_by(*readable.selected_columns).limit(LINKS_MAX)
     first = ordered.cte().prefix_with("MATERIALIZED")
-    change, update = alias(schema.changes, "of_link"), schema.updates
+    change = alias(schema.changes, "of_link")
+    update = schema.updates
     query = (
         select(update)
         .select_from(first)

@@ -41,7 +41,8 @@ class Models(dict[str, Model]):
 
     def unit_and_label(self, model_id: str, key: str) -> tuple[str, str]:
         """Returns the unit and the display name of a property or series; each may be empty."""
-        by_path, path = self.parts(model_id), key.partition("/")[2]
+        by_path = self.parts(model_id)
+        path = key.partition("/")[2]
         label = _label(by_path, path) if path in by_path else path_label(by_path, path)
         return self.unit(model_id, key), label
 
@@ -62,7 +63,7 @@ def path_label(parts: Mapping[str, describing.Part], path: str) -> str:
     labels = [_label(parts, "/".join(segments[: end + 1])) for end in range(len(segments))]
     if not any(labels):
         return ""
-    return " / ".join(label or each for label, each in zip(labels, segments, strict=True))
+    return " / ".join(label or segment for label, segment in zip(labels, segments, strict=True))
 
 
 def _label(parts: Mapping[str, describing.Part], path: str) -> str:
@@ -74,7 +75,7 @@ def labels_at(parts: Mapping[str, describing.Part], segments: Sequence[str]) -> 
     if part := parts.get("/".join(segments)):
         return part.content.labels
     fields = schema_at(parts, "/".join(segments[:-1])).object.fields
-    return next((each.labels for each in fields if each.name == segments[-1]), Labels())
+    return next((field.labels for field in fields if field.name == segments[-1]), Labels())
 
 
 def schema_at(parts: Mapping[str, describing.Part], path: str, *keys: str | int) -> ComplexSchema:

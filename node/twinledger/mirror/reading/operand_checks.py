@@ -86,7 +86,10 @@ def require_units(scope: Selection, selection: Selection) -> None:
         for condition, predicate in zip(
             selection.where.conditions, selection.predicates, strict=True
         )
-        if any(each.kind is Kind.NUMBER and not each.models for each in predicate.comparisons)
+        if any(
+            comparison.kind is Kind.NUMBER and not comparison.models
+            for comparison in predicate.comparisons
+        )
         and not _is_clear(condition, scope.units(predicate.path))
     }
     rest = scope.having(*(each for each in selection.predicates if each not in unclear))
@@ -101,9 +104,9 @@ def require_units(scope: Selection, selection: Selection) -> None:
 
 def _is_clear(condition: Condition, units: Collection[str]) -> bool:
     """Returns whether a bare number means the same in some units, as 0 does but for degrees."""
-    if any(each.value != 0 for each in condition.operands):
+    if any(operand.value != 0 for operand in condition.operands):
         return not units
-    return not any((conversion(each, "kelvin") or SAME).offset for each in units)
+    return not any((conversion(unit, "kelvin") or SAME).offset for unit in units)
 
 
 def of_order(scope: Selection, path: str) -> Iterator[str]:
@@ -117,10 +120,13 @@ def of_order(scope: Selection, path: str) -> Iterator[str]:
 def _of_kinds(
     scope: Selection, condition: Condition, predicate: Predicate, *, is_empty: bool
 ) -> Iterator[str]:
-    path, others = condition.path, dict[Kind, Selection]()
+    path = condition.path
+    others = dict[Kind, Selection]()
     for kind in kinds_to_try(scope, path, is_empty=is_empty):
-        fitting = [each for each in predicate.comparisons if each.kind is kind]
-        if kind not in _KINDS or any(not (each.models or each.only_members) for each in fitting):
+        fitting = [comparison for comparison in predicate.comparisons if comparison.kind is kind]
+        if kind not in _KINDS or any(
+            not (comparison.models or comparison.only_members) for comparison in fitting
+        ):
             continue
         holders = scope.having(Predicate.of_kind(path, kind))
         if fitting:
@@ -135,12 +141,12 @@ def _of_kinds(
     if condition.operator is Operator.CONTAINS:
         advice = "contains is for texts and lists"
     declared = declarations.of_path(scope.view, path, scope.models)
-    if enum := next((each.names for each in declared if each.names), None):
+    if enum := next((declaration.names for declaration in declared if declaration.names), None):
         advice = f"its model names {printable(', '.join(dict(enum)), 200)}"
     modelled = frozenset(model for each in declared.values() for model in each)
     # Without a model, a path that has only numbers now may well have the text "off" later.
     is_mistake = condition.operator in ORDERINGS or not any(
-        replace(each, excluded=modelled).count(1) for each in others.values()
+        replace(other, excluded=modelled).count(1) for other in others.values()
     )
     comparable = scope.having(Predicate(path, _whatever_operand(predicate.comparisons)))
     if is_mistake and not comparable.count(1):
@@ -154,9 +160,9 @@ def _of_enums(scope: Selection, condition: Condition) -> Iterator[str]:
     """Yields a warning for operands that neither an enum nor a twin has."""
     path = condition.path
     declared = declarations.of_path(scope.view, path, scope.models)
-    enums = [each for each in declared if each.names]
-    known = {fold(str(word)) for each in enums for pair in each.names for word in pair}
-    unknown = tuple(each for each in condition.operands if fold(each.text) not in known)
+    enums = [declaration for declaration in declared if declaration.names]
+    known = {fold(str(word)) for enum in enums for pair in enum.names for word in pair}
+    unknown = tuple(operand for operand in condition.operands if fold(operand.text) not in known)
     if not enums or not unknown:
         return
     holders = scope.having(Predicate(path))
@@ -168,7 +174,8 @@ def _of_enums(scope: Selection, condition: Condition) -> Iterator[str]:
 
 def _of_alternatives(scope: Selection, condition: Condition) -> Iterator[str]:
     """Yields a warning for those operands of `in` that fit no value, if others do."""
-    path, by_kinds = condition.path, defaultdict[tuple[Comparison, ...], list[Operand]](list)
+    path = condition.path
+    by_kinds = defaultdict[tuple[Comparison, ...], list[Operand]](list)
     declared = declarations.of_path(scope.view, path, scope.models)
     for operand in condition.operands:
         meaning = predicate_of(_one_of(path, [operand]), declared)
@@ -186,11 +193,13 @@ def _one_of(path: str, operands: Iterable[Operand]) -> Condition:
 
 
 def _written(operands: Iterable[Operand]) -> str:
-    return excerpt(",".join(each.text for each in operands))
+    return excerpt(",".join(operand.text for operand in operands))
 
 
 def _whatever_operand(comparisons: Iterable[Comparison]) -> tuple[Comparison, ...]:
-    return tuple(each._replace(operator=Operator.EXISTS, operands=()) for each in comparisons)
+    return tuple(
+        comparison._replace(operator=Operator.EXISTS, operands=()) for comparison in comparisons
+    )
 
 
 def _require_clear_dates(scope: Selection, condition: Condition) -> None:
@@ -227,7 +236,8 @@ def _has_time_between(scope: Selection, path: str, after_us: int, before_us: int
 
 
 def _of_case(scope: Selection, condition: Condition, predicate: Predicate) -> Iterator[str]:
-    path, texts = condition.path, tuple(typed_text(each.text) for each in condition.operands)
+    path = condition.path
+    texts = tuple(typed_text(operand.text) for operand in condition.operands)
     alike = Predicate(path, (Comparison(Kind.TEXT, Operator.EQ, texts, ignores_case=True),))
     differing = Predicate(
         path, (*predicate.comparisons, Comparison(Kind.TEXT, Operator.EQ, texts)), negated=True

@@ -142,13 +142,16 @@ def _counts(view: View, agreed: Consortium) -> Counts:
             return []
         return [twin_id.in_(rights.candidates(view)), rights.reads(view, twin_id, key)]
 
-    links, series, proposals = schema.relationships, schema.series.c, schema.proposals.c
+    links = schema.relationships
+    series = schema.series.c
+    proposals = schema.proposals.c
     ((series_count, samples),) = view.rows(
         select(func.count(), _sum(series.count)).where(
             *readable(series.twin_id, SERIES_PREFIX + series.name)
         )
     )
-    identity, members = schema.identities.c, [member.name for member in agreed.members]
+    identity = schema.identities.c
+    members = [member.name for member in agreed.members]
     undecided = select(proposals.number).where(proposals.status == Status.OPEN.value)
     numbers = view.rows(undecided.order_by(proposals.number.desc()).limit(_PROPOSALS_EXAMINED))
     return Counts(
@@ -165,7 +168,8 @@ def _counts(view: View, agreed: Consortium) -> Counts:
 
 
 def _retired_twins(view: View) -> int:
-    counts, twin = schema.twin_counts.c, alias(schema.twins, "retired_twins").c
+    counts = schema.twin_counts.c
+    twin = alias(schema.twins, "retired_twins").c
     if view.visibility.whole:
         return int(view.scalar(select(_sum(counts.count)).where(counts.retired)))
     visible = twin.twin_id.in_(rights.candidates(view)), rights.sees(view, twin.twin_id)

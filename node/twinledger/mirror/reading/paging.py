@@ -90,7 +90,7 @@ def split[Entry](
 
 def sql_position(*numbers: int) -> Sql:
     """Returns a position as an SQL row of 64-bit integers, to compare with a list's order."""
-    return tuple_(*(literal(each, BigInteger) for each in numbers))
+    return tuple_(*(literal(number, BigInteger) for number in numbers))
 
 
 def _decode(cursor: str, types: Sequence[type]) -> list[Any]:

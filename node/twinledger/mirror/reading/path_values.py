@@ -24,7 +24,7 @@ class Field(Value):
 
     def to_json(self) -> Any:
         """Returns the JSON form of any other value."""
-        return Value(*(getattr(self, each.name) for each in fields(Value))).to_json()
+        return Value(*(getattr(self, field.name) for field in fields(Value))).to_json()
 
 
 def stored(value: Value) -> Value:
@@ -34,9 +34,10 @@ def stored(value: Value) -> Value:
 
 def of_twins(moment: Moment, ids: Sequence[str], path: str) -> dict[str, Value]:
     """Returns the readable values at a path, by twin. The fields of a list's members are a list."""
-    result, used = dict[str, Value](), typed_lookups.stored(moment.view, path)
+    result = dict[str, Value]()
+    used = typed_lookups.stored(moment.view, path)
     for source in typed_lookups.sources_of(path):
-        lacking = [each for each in ids if each not in result]
+        lacking = [identifier for identifier in ids if identifier not in result]
         # A field of a large object may have no row, but the object has.
         may_exist = source in used or typed_lookups.stored(moment.view, source.key)
         may_be_private = bindings.may_be_private(moment.view, source.key)
@@ -49,7 +50,8 @@ def of_twins(moment: Moment, ids: Sequence[str], path: str) -> dict[str, Value]:
 
 def of_twin(view: View, twin_id: str, path: str, time_us: int | None) -> Value | None:
     """Returns one twin's readable value at a path, with its unit. Raises TWIN_NOT_FOUND."""
-    moment, twin_id = Moment.of(view, time_us), view.twin(twin_id).twin_id
+    moment = Moment.of(view, time_us)
+    twin_id = view.twin(twin_id).twin_id
     value = of_twins(moment, [twin_id], path).get(twin_id)
     model = view.scalar(select(moment.field(literal(twin_id), "model"))) or ""
     if value is None:
@@ -79,4 +81,4 @@ def _inside(value: CanonicalValue, names: Sequence[str]) -> Iterator[CanonicalVa
 def private_series(view: View, ids: Sequence[str], path: str) -> list[Bound]:
     """Returns the private series of some twins that could hold a path."""
     keys = dict.fromkeys(key for key, _ in typed_lookups.sources_of(path))
-    return [each for key in keys for each in bindings.among(view, key, ids)]
+    return [bound for key in keys for bound in bindings.among(view, key, ids)]

@@ -125,9 +125,11 @@ def version(view: View, name: str) -> RuleVersion:
     """Returns a version such as `acme/service@2`, or raises INVALID_RULE or UNKNOWN_RULE."""
     if names.is_rule_version(name):
         rule, number = records.split_version_name(name)
-        for each in _summary(view, require_rule(view, rule), 0, min(number, INT_MAX)).versions:
-            if each.version == number:
-                return each
+        for rule_version in _summary(
+            view, require_rule(view, rule), 0, min(number, INT_MAX)
+        ).versions:
+            if rule_version.version == number:
+                return rule_version
     raise LedgerError(Code.UNKNOWN_RULE, excerpt(name))
 
 
@@ -164,7 +166,9 @@ def offers(view: View, limit: int) -> tuple[list[tuple[str, int]], bool]:
 def _would_bind(view: View, row: Row[Any]) -> bool:
     """Returns whether a version is for a twin of the reader's member that it has not followed."""
     sort, _, subject = row.scope.partition("/")
-    twin, counts, pinned = schema.twins.c, schema.twin_counts.c, schema.followed_rules.c
+    twin = schema.twins.c
+    counts = schema.twin_counts.c
+    pinned = schema.followed_rules.c
     own: dict[str, Any] = {"owner": view.reader.member, "retired": False}
     in_scope = twin.twin_id == subject
     if sort != "twin":
@@ -192,7 +196,8 @@ def require_rule(view: View, name: str) -> Row[Any]:
 
 def _summary(view: View, head: Row[Any], newest: int, wanted: int = 0) -> RuleSummary:
     """Returns a rule with so many of its newest versions, a wanted one, and those that bind."""
-    member, removed = head.rule.partition("/")[0], select(schema.removed_members.c.name)
+    member = head.rule.partition("/")[0]
+    removed = select(schema.removed_members.c.name)
     acceptances = view.rows(
         select(_ACCEPTANCES.member, _ACCEPTANCES.version)
         .where(_ACCEPTANCES.rule == head.rule, _ACCEPTANCES.member.not_in(removed))
@@ -205,7 +210,7 @@ def _summary(view: View, head: Row[Any], newest: int, wanted: int = 0) -> RuleSu
     )
     chosen = or_(
         _VERSIONS.version > head.latest - newest,
-        _VERSIONS.version.in_([wanted, *(each.version for each in acceptances)]),
+        _VERSIONS.version.in_([wanted, *(acceptance.version for acceptance in acceptances)]),
         followed.exists(),
     )
     query = select(schema.rule_versions, followed.exists().label("has_followed"))
@@ -219,7 +224,9 @@ def _version(view: View, row: Row[Any], acceptances: Sequence[Row[Any]]) -> Rule
     members: tuple[str, ...] = ()
     state = "disabled"
     if is_in_force(view.state, name):
-        members = tuple(each.member for each in acceptances if each.version == row.version)
+        members = tuple(
+            acceptance.member for acceptance in acceptances if acceptance.version == row.version
+        )
         state = "active" if members or row.has_followed else "added"
     sort, _, subject = row.scope.partition("/")
     contract = contract_in(name, view.state.get(records.version_key(name)) or b"")

@@ -17,14 +17,18 @@ from twinledger.mirror.reading.view import View
 def names_for(view: View, typed: Iterable[str], member: str) -> ModelNames:
     """Returns what resolves some names in a member's rule or transaction."""
     short_names = filter(names(view).candidates, set(typed))
-    return names(view).with_labels({it for it in short_names if _uses_label(view, member, it)})
+    return names(view).with_labels(
+        {short_name for short_name in short_names if _uses_label(view, member, short_name)}
+    )
 
 
 def _uses_label(view: View, member: str, label: str) -> bool:
     """Returns whether a member has an active twin, a rule, a right or private series by a label."""
     if label in load_fleet(view.state, member) or label in load_private_models(view.state, member):
         return True
-    twins, versions, accepted = schema.twins.c, schema.rule_versions.c, schema.rule_acceptances.c
+    twins = schema.twins.c
+    versions = schema.rule_versions.c
+    accepted = schema.rule_acceptances.c
     twin = select(twins.twin_id).where(
         twins.model == label,
         twins.owner == member,

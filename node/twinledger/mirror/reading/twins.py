@@ -143,7 +143,8 @@ def values_at(
         limit: The most twins.
     """
     check_limit(limit, POINTS_MAX)
-    selection, moment = Selection.of(view, where, twin_ids), Moment.of(view, time_us)
+    selection = Selection.of(view, where, twin_ids)
+    moment = Moment.of(view, time_us)
     twin = alias(schema.twins, "values_at")
     if twin_ids is None:
         chosen = selection.of_twins(twin, selection.narrowest(POINTS_MAX))
@@ -202,7 +203,9 @@ def _point_columns(moment: Moment, twin_id: Sql, key: str) -> list[Sql]:
 
 
 def _listed(view: View, ids: Sequence[str], columns: Sequence[str]) -> Iterator[ListedTwin]:
-    moment, twin, models = Moment.of(view), alias(schema.twins, "listed"), models_of(view)
+    moment = Moment.of(view)
+    twin = alias(schema.twins, "listed")
+    models = models_of(view)
     fields = [
         moment.field(twin.c.twin_id, name) if view.is_past else twin.c[name]
         for name in ("model", "owner", "retired")
@@ -210,7 +213,8 @@ def _listed(view: View, ids: Sequence[str], columns: Sequence[str]) -> Iterator[
     fields.append(moment.custodian(twin.c.twin_id))
     query = select(twin.c.twin_id, moment.version(twin), *fields).where(twin.c.twin_id.in_(ids))
     rows = {twin_id: rest for twin_id, *rest in view.rows(query)}
-    by_path, hidden = dict[str, dict[str, Value]](), dict[str, set[str]]()
+    by_path = dict[str, dict[str, Value]]()
+    hidden = dict[str, set[str]]()
     for path in columns:
         values = path_values.of_twins(moment, ids, path).items()
         described = {

@@ -108,7 +108,8 @@ class View:
         if position is None:
             raise LedgerError(Code.MIRROR_NOT_READY)
         height, history_from, block_time_us, moved_before_us, has_private = position
-        state, time_us = SnapshotState(connection), max(now_us, block_time_us)
+        state = SnapshotState(connection)
+        time_us = max(now_us, block_time_us)
         reader = find_identity(state, names.identity(identity))
         if reader is None:
             raise LedgerError(Code.IDENTITY_NOT_FOUND, identity)

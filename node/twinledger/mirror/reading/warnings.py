@@ -72,7 +72,7 @@ def of_filter(
             raise LedgerError(Code.SERIES_NOT_FOUND, unknown)
         notes += _of_private(scope, path)
         table = alias(schema.typed_values, "warnings")
-        inside = [each.rows(table) for each in typed_lookups.stored(view, path) if each.field]
+        inside = [source.rows(table) for source in typed_lookups.stored(view, path) if source.field]
         if any(_has_row(scope, table.c.twin_id, table.c.key, each) for each in inside):
             notes.append(
                 f"Twins are left out that have {path} inside an object that was written whole. "
@@ -114,7 +114,7 @@ def of_bare_columns(view: View, where: Filter, paths: Iterable[str]) -> Iterator
 
 
 def _finished(notes: Iterable[str]) -> tuple[str, ...]:
-    return tuple(printable(each, _LENGTH_MAX) for each in dict.fromkeys(notes))
+    return tuple(printable(note, _LENGTH_MAX) for note in dict.fromkeys(notes))
 
 
 def _scope(view: View, where: Filter) -> Selection:
@@ -132,7 +132,8 @@ def require_members(view: View, *members: str | None) -> None:
 def _of_filter(
     view: View, where: Filter, *, is_empty: bool, within: Sequence[str] | None = None
 ) -> Iterator[str]:
-    selection, scope = Selection.of(view, where), _scope(view, where)
+    selection = Selection.of(view, where)
+    scope = _scope(view, where)
     if where.model:
         yield from _of_model(view, where.model, subtypes=where.subtypes, is_empty=is_empty)
     if where.as_value and selection.where.custodian is None:
@@ -168,14 +169,15 @@ def _of_filter(
 
 def _of_enum_names(scope: Selection) -> Iterator[str]:
     """Yields the filter for each name of an enum's value that a search's words are in."""
-    view, words = scope.view, [fold(each) for each in scope.where.words]
+    view = scope.view
+    words = [fold(word) for word in scope.where.words]
     used = (m for m, _ in twins_by_model(view) if scope.models is None or m in scope.models)
     for model in islice(used, MODELS_EXAMINED):
         parts = models_of(view).parts(model)
         for path in parts:
             declaration = declarations.in_parts(parts, path)
             for name, _ in declaration.names if declaration else ():
-                if all(each in name for each in words):
+                if all(word in name for word in words):
                     yield f'A search does not see the names of values. Filter with {path}="{name}".'
 
 
@@ -184,7 +186,8 @@ def _of_model(view: View, name: str, *, subtypes: bool, is_empty: bool) -> Itera
     others = model_scope.named(view, name, subtypes=True) - listed
     if not is_empty and (subtypes or not others):
         return
-    used, registered = dict(twins_by_model(view)), model_scope.parents(view)
+    used = dict(twins_by_model(view))
+    registered = model_scope.parents(view)
     left_out = others if view.is_past else others & used.keys()
     is_meant = others or name.startswith(LABEL_PREFIX) or not listed.isdisjoint(registered)
     present = view.at(view.newest_height)
@@ -206,7 +209,8 @@ def _require_meant(scope: Selection, path: str) -> None:
 
 def _unknown(scope: Selection, path: str) -> str:
     """Says so if neither models nor visible twins have a path, in public or in private."""
-    view, of_models = scope.view, replace(scope, where=EVERY_TWIN)
+    view = scope.view
+    of_models = replace(scope, where=EVERY_TWIN)
     present = Moment.of(view.at(view.newest_height))
     if (
         declarations.of_path(view, path, scope.models)
@@ -252,8 +256,11 @@ def _of_private_series(scope: Selection, path: str) -> Iterator[str]:
     """Yields the twins whose last samples at a path are hidden, or may not be the last."""
     view = scope.view
     for key in {key: 0 for key, _ in typed_lookups.sources_of(path) if bindings.holders(view, key)}:
-        series, items = bindings.of_key(view, key), latest.items(view, key)
-        hidden = [each.twin_id for each in series if each.hidden and not items.get(each.twin_id)]
+        series = bindings.of_key(view, key)
+        items = latest.items(view, key)
+        hidden = [
+            bound.twin_id for bound in series if bound.hidden and not items.get(bound.twin_id)
+        ]
         if named := _selected(scope, hidden):
             yield (
                 f"The series {path} is private or erased on some twins, so their values were not"
@@ -311,7 +318,7 @@ def _of_sorting(scope: Selection, path: str) -> Iterator[str]:
     yield from operand_checks.of_order(scope, path)
     kinds = set(operand_checks.kinds_to_try(scope, path, is_empty=False)) - {Kind.NULL, Kind.CUT}
     if len(kinds) > 1 or not kinds.issubset(ORDERED_KINDS):
-        kinds = {each for each in kinds if scope.having(Predicate.of_kind(path, each)).count(1)}
+        kinds = {kind for kind in kinds if scope.having(Predicate.of_kind(path, kind)).count(1)}
     if len(kinds) > 1 or not kinds.issubset(ORDERED_KINDS):
         yield (
             f"The values at {path} have no common order. Numbers come first, then times, truth "

@@ -71,7 +71,8 @@ def checked(view: View, text: str) -> Checked:
     definition = outline(text, model_names)
     twin_model = view.twin(definition.twin_id).model if definition.twin_id else ""
     models = _with_needed(view, [*models_named(definition), twin_model])
-    series, parents = _series(view, definition), model_scope.parents(view)
+    series = _series(view, definition)
+    parents = model_scope.parents(view)
     models |= _with_needed(view, further_models(definition, models, twin_model, parents))
     result = check_rule(
         text,
@@ -81,7 +82,7 @@ def checked(view: View, text: str) -> Checked:
         parents=parents,
         others=_accepted_derives(view),
         properties=_properties(view, definition),
-        members=[each.name for each in consortium.current(view).members],
+        members=[member.name for member in consortium.current(view).members],
         default_edition=newest_edition(consortium.protocol_in_force(view)),
         model_names=model_names,
     )
@@ -157,4 +158,4 @@ def _with_needed(view: View, model_ids: Iterable[str]) -> dict[str, Model]:
 
 
 def _listed(problems: Iterable[Problem]) -> tuple[RuleProblem, ...]:
-    return tuple(RuleProblem(each.line, each.column, each.message) for each in problems)
+    return tuple(RuleProblem(problem.line, problem.column, problem.message) for problem in problems)

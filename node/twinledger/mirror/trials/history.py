@@ -50,7 +50,9 @@ class Written(NamedTuple):
 
 def load(view: View, request: Request, work: Work) -> tuple[list[Reading], int]:
     """Returns what `readings.load` does, in as many parts as the work allows."""
-    result, from_us, sources = list[Reading](), request.from_us, len(request.inputs.sources) or 1
+    result = list[Reading]()
+    from_us = request.from_us
+    sources = len(request.inputs.sources) or 1
     spared = work.left * 3 // 4  # for judging them
     while from_us < request.to_us and not work.is_spent and work.left > spared:
         count = max(2, min(_ROWS_AT_ONCE, (work.left - spared) // ROW_WORK) // sources)
@@ -88,9 +90,9 @@ def episodes(view: View, inputs: Inputs, period: Period, work: Work) -> tuple[li
     wanted_us = later(period.to_us + condition.duration_us * bool(condition.silent))
     pieces, to_us = scanned(from_us, wanted_us)
     while True:
-        every = [it for it in episodes_of(condition, pieces) if it.overlaps(*period)]
+        every = [episode for episode in episodes_of(condition, pieces) if episode.overlaps(*period)]
         if to_us < wanted_us:
-            return [it for it in every if it.to_us < to_us], False
+            return [episode for episode in every if episode.to_us < to_us], False
         if every and every[-1].to_us == to_us < END_US and every[-1].state == State.HELD:
             wanted_us = later(to_us + reach_us)
             more, to_us = scanned(to_us, wanted_us)
@@ -99,7 +101,8 @@ def episodes(view: View, inputs: Inputs, period: Period, work: Work) -> tuple[li
             more, reached_us = scanned(start_us := max(from_us - reach_us, 0), from_us)
             if reached_us < from_us:
                 return every[1:], False
-            pieces, from_us = more + pieces, start_us
+            pieces = more + pieces
+            from_us = start_us
         else:
             return every, True
         reach_us *= _WIDENING

@@ -42,9 +42,13 @@ class Judge:
         self, case: Case, models: frozenset[str] | None, add: Callable[[Act], None]
     ) -> None:
         """The rule binds the twin while it has one of the `models`; with None, always."""
-        self._case, self._models, self._add = case, models, add
+        self._case = case
+        self._models = models
+        self._add = add
         self._rule = case.condition.rule
-        self._values, self._now_us, self._was_bound = Values(), 0, False
+        self._values = Values()
+        self._now_us = 0
+        self._was_bound = False
         self._rejected: set[tuple[int, str]] = set()
 
     def follow(self, course: Course) -> int | None:
@@ -75,7 +79,8 @@ class Judge:
             next_us = (run and due_us(second, run, turn.written_us(False))) or END_US
             next_us = max(next_us, self._now_us + 1)
             if case.condition.reads_now:
-                read, horizon_us = at_rest(turn.read, turn.budget), until_us + 1 - self._now_us
+                read = at_rest(turn.read, turn.budget)
+                horizon_us = until_us + 1 - self._now_us
                 change_us = next_change_us(
                     self._rule.expression, read, self._now_us, turn.budget, horizon_us, 1
                 )
@@ -91,11 +96,12 @@ class Judge:
             self._take(Step(now_us, now_us), self._decide)
 
     def _judge(self, step: Step) -> None:
-        second, own = self._rule.second, [it.column for it in step.writes if is_own(it.column)]
+        second = self._rule.second
+        own = [write.column for write in step.writes if is_own(write.column)]
         links = [it for it in own if it.startswith(RELATIONSHIP_PREFIX)]
         if second is None:  # it judges a transaction as a whole
             is_judged = step.is_written and self._case.includes(step.time_us)
-            new = (it.column for it in step.writes if it.role is Role.WRITTEN)
+            new = (write.column for write in step.writes if write.role is Role.WRITTEN)
             samples = [*filter(is_own_sample, new)] * is_judged
             self._case.counts.unseen += len(samples) - len({*samples})
             self._take(step, self._decide if is_judged else None)
@@ -112,14 +118,15 @@ class Judge:
         """
         if self._rule.kind is not RuleKind.REQUIRE:
             return step
-        earlier, rest = [], []
-        for it in step.writes:
-            if it.role is not Role.WRITTEN:
-                rest += [it] * (it[:2] not in self._rejected)
-            elif not is_own_sample(it.column) or self._case.includes(it.time_us):
-                rest.append(it)
-            elif it.time_us < self._case.period.from_us:
-                earlier.append(it)
+        earlier = []
+        rest = []
+        for write in step.writes:
+            if write.role is not Role.WRITTEN:
+                rest += [write] * (write[:2] not in self._rejected)
+            elif not is_own_sample(write.column) or self._case.includes(write.time_us):
+                rest.append(write)
+            elif write.time_us < self._case.period.from_us:
+                earlier.append(write)
         self._values = self._values.after(earlier, step.now_us)[0]
         return step._replace(writes=rest)
 
@@ -159,9 +166,9 @@ class Judge:
             self._report(act)
         is_rejected = any(it.kind is OutcomeKind.REJECTED for it in turn.acts)
         if is_rejected and before.get(MODEL) is not MISSING:  # else no later step could be judged
-            related = [it for it in step.writes if not is_own(it.column)]
+            related = [write for write in step.writes if not is_own(write.column)]
             self._values = before.after(related, step.now_us)[0]
-            self._rejected.update(it[:2] for it in step.writes if it.role is Role.WRITTEN)
+            self._rejected.update(write[:2] for write in step.writes if write.role is Role.WRITTEN)
             return
         for effects in turn.effects:
             self._take(step._replace(writes=effects, is_written=False), self._after_effects)
@@ -175,7 +182,10 @@ class Judge:
     def _count(self, turn: Turn) -> None:
         case, step = self._case, turn.step
         if step.is_written:
-            times_us = (step.time_us, *(it.time_us for it in step.writes if is_own(it.column)))
+            times_us = (
+                step.time_us,
+                *(write.time_us for write in step.writes if is_own(write.column)),
+            )
             case.counts.replayed += any(map(case.includes, times_us))
         if doubt := turn.after.columns.get(DOUBT):
             case.counts.unchecked.add(str(doubt))
@@ -185,7 +195,8 @@ class Judge:
 
     def _is_bound(self, values: Values) -> bool:
         """Returns whether the rule binds the twin. One with terms outlasts a migration."""
-        model, second = values.get(MODEL), self._rule.second
+        model = values.get(MODEL)
+        second = self._rule.second
         is_in_scope = model is not MISSING and (self._models is None or model in self._models)
         if type(model) is Unreadable:
             self._case.counts.unchecked.add(model.reason)
@@ -200,8 +211,8 @@ class EpisodeJudge(Judge):
         super().__init__(case, None, add)
         # It is as if the rule had been accepted when the period began.
         from_us, duration_us = case.period.from_us, case.condition.duration_us
-        held = (it for it in episodes if it.state == State.HELD)
-        spans = ((max(it.start_us, from_us) + duration_us, it.to_us) for it in held)
+        held = (episode for episode in episodes if episode.state == State.HELD)
+        spans = ((max(episode.start_us, from_us) + duration_us, episode.to_us) for episode in held)
         self._due_us = deque(time_us for time_us, end_us in spans if time_us <= end_us)
         self._last = Step(0, 0)
 
@@ -209,12 +220,13 @@ class EpisodeJudge(Judge):
         while self._due_us and self._due_us[0] <= (following.now_us if following else until_us):
             step = self._cause(self._due_us.popleft(), following)
             if not self._case.work.is_spent:
-                self._take(step, lambda it: it.fire_unless_dead(it.step.time_us))
+                self._take(step, lambda turn: turn.fire_unless_dead(turn.step.time_us))
         self._last = following if following and following.update else self._last
 
     def _cause(self, time_us: int, following: Step | None) -> Step:
         """Names the next reading's transaction if that came before a trigger could."""
-        last, update = self._last, following and following.update
+        last = self._last
+        update = following and following.update
         if not (update and last.update) or self._case.condition.silent:
             return Step(time_us, time_us)
         is_first = update.block_time_us - last.update.block_time_us <= time_us - last.time_us

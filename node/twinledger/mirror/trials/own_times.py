@@ -59,10 +59,12 @@ class _Traced(Source):
 
 def is_imported(view: View, inputs: Inputs, since_us: int) -> bool:
     """Returns whether the first reading from some time on was recorded long after its own time."""
-    own = [it for it in inputs.sources if is_own(it.column)]
-    firsts = readings.nearest(view, [Lookup(it, since_us, END_US, False) for it in own], 1)
+    own = [source for source in inputs.sources if is_own(source.column)]
+    firsts = readings.nearest(view, [Lookup(source, since_us, END_US, False) for source in own], 1)
     if not any(firsts) and since_us < inputs.created_us:  # the import has ended before
-        return any(readings.nearest(view, [Lookup(it, 0, since_us, False) for it in own], -1))
+        return any(
+            readings.nearest(view, [Lookup(source, 0, since_us, False) for source in own], -1)
+        )
     return any(
         time_us < max(inputs.created_us - MINUTE_US, block_time_us(view, height) - _DELAY_US)
         for time_us, _, _, height in (it[0] for it in firsts if it)
@@ -71,14 +73,18 @@ def is_imported(view: View, inputs: Inputs, since_us: int) -> bool:
 
 def course(view: View, twin_id: str, inputs: Inputs, period: Period, work: Work) -> Course:
     """Returns a step for each time. What rules set follows its cause."""
-    copies = ([getattr(it, each.name) for each in fields(Source)] for it in inputs.sources)
-    traced = replace(inputs, sources=[_Traced(*it) for it in copies])
+    copies = (
+        [getattr(source, field.name) for field in fields(Source)] for source in inputs.sources
+    )
+    traced = replace(inputs, sources=[_Traced(*copy) for copy in copies])
     loaded, end_us = history.load(view, Request(traced, *period), work)
     marks = [it for it in loaded if it[1] != LIFE and not it[3]]
     written = _with_updates(view, [it for it in loaded if it[1] != LIFE and it[3]])
     if written and (first := written[0]).time_us < inputs.created_us:
         # Imported history begins with the twin, and with the first value of each property.
-        firsts = {it[1]: it[2].value for it in marks if type(it[2]) is Written} | {MODEL: ""}
+        firsts = {mark[1]: mark[2].value for mark in marks if type(mark[2]) is Written} | {
+            MODEL: ""
+        }
         written[:0] = [first._replace(column=it, value=value) for it, value in firsts.items()]
     else:
         creation = inputs.created_us, MODEL, Written("", twin_id, 1), inputs.created_height
@@ -89,21 +95,25 @@ def course(view: View, twin_id: str, inputs: Inputs, period: Period, work: Work)
     steps.sort(key=attrgetter("now_us"))
     last_us = min(end_us - 1, view.visibility.time_us, inputs.end_us)
     return Course(
-        earlier=[it for it in steps if it.now_us < period.from_us],
+        earlier=[step for step in steps if step.now_us < period.from_us],
         begin_us=period.from_us if period.from_us <= last_us else None,
-        steps=[it for it in steps if period.from_us <= it.now_us < min(end_us, inputs.end_us + 1)],
+        steps=[
+            step for step in steps if period.from_us <= step.now_us < min(end_us, inputs.end_us + 1)
+        ],
         end_us=last_us,
         is_cut=end_us < period.to_us,
     )
 
 
 def _with_updates(view: View, loaded: Sequence[Any]) -> list[_Reading]:
-    versions, updates = defaultdict[str, set[int]](set), dict[Any, tuple[Update, bool]]()
+    versions = defaultdict[str, set[int]](set)
+    updates = dict[Any, tuple[Update, bool]]()
     for _, _, written, _ in loaded:
         versions[written.twin_id].add(written.version)
     definition_of = rules.definitions(view)
     for twin_id, own in versions.items():
-        wanted, query = sorted(own), UPDATE_QUERY.where(UPDATES.twin_id == twin_id)
+        wanted = sorted(own)
+        query = UPDATE_QUERY.where(UPDATES.twin_id == twin_id)
         for start in range(0, len(wanted), _VERSIONS_AT_ONCE):
             part = UPDATES.version.in_(wanted[start : start + _VERSIONS_AT_ONCE])
             for row in view.rows(query.where(part)):
@@ -116,15 +126,16 @@ def _with_updates(view: View, loaded: Sequence[Any]) -> list[_Reading]:
 
 
 def _step(moment: Sequence[_Reading]) -> Step:
-    own, first = [it for it in moment if is_own(it.column)], moment[0]
-    values = [it for it in own if not it.column.startswith(RELATIONSHIP_PREFIX)]
-    update = max([it.update for it in values or own], default=None)
-    writes = [Write(*it[:3]) for it in moment]
+    own = [reading for reading in moment if is_own(reading.column)]
+    first = moment[0]
+    values = [reading for reading in own if not reading.column.startswith(RELATIONSHIP_PREFIX)]
+    update = max([reading.update for reading in values or own], default=None)
+    writes = [Write(*reading[:3]) for reading in moment]
     return Step(first.time_us, first.time_us, writes, update, bool(values) and not first.is_effect)
 
 
 def _of_marks(marks: Iterable[Reading]) -> list[Step]:
     """Returns the steps of what nobody wrote, but for the first values of properties."""
-    marks = (it for it in marks if it[2] is not MISSING and type(it[2]) is not Written)
+    marks = (mark for mark in marks if mark[2] is not MISSING and type(mark[2]) is not Written)
     groups = groupby(sorted(marks, key=itemgetter(0)), itemgetter(0))
     return [Step(at, at, [Write(*it[:3]) for it in group]) for at, group in groups]

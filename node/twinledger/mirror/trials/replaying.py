@@ -97,7 +97,8 @@ def try_rule(
     definition = read_definition(result.definition)
     period = Period(*(min(max(it, 0), END_US) for it in Period.of(since_us, until_us)))
     added_height = terms.added_height(view, *split_version_name(version)) if version else 0
-    member, protocol = member or view.reader.member, consortium.protocol_in_force(view)
+    member = member or view.reader.member
+    protocol = consortium.protocol_in_force(view)
     report = Report(Condition(definition), member, each_sample, limit, view.history_from, protocol)
     replay = _Replay(view, report, period, added_height or INT_MAX, as_recorded=as_recorded)
     if twin_id is None and (models := _models(view, definition)) is not None:
@@ -118,7 +119,8 @@ def _models(view: View, definition: Definition) -> frozenset[str] | None:
 
 def _twin_ids(view: View, definition: Definition, only: str | None) -> Sequence[str]:
     """Returns the visible twins in a rule's scope; more than a trial has work for are left out."""
-    models, subject = _models(view, definition), definition.scope.partition("/")[2]
+    models = _models(view, definition)
+    subject = definition.scope.partition("/")[2]
     if only is not None:
         twin = view.twin(only)
         if twin.twin_id != subject if models is None else twin.model not in models:
@@ -149,14 +151,17 @@ class _Replay:
     def __init__(
         self, view: View, report: Report, period: Period, added_height: int, *, as_recorded: bool
     ) -> None:
-        self._view, self._report, self._period = view, report, period
+        self._view = view
+        self._report = report
+        self._period = period
         self._added_height, self._as_recorded = added_height, as_recorded
         self._condition, self._rule = report.condition, report.condition.rule
         deadline_s = view.connection.get_execution_options().get("deadline") or INT_MAX
         self._work = Work(WORK_MAX, deadline_s - _SPARE_SECONDS)
         self._episode_work = Work(WORK_MAX * 2 // 3, self._work.deadline_s)
-        self._limits, self._models = load_consortium(view.state).limits, _models(view, self._rule)
-        self._related = [it for it in self._rule.paths if it.startswith(RELATED)]
+        self._limits = load_consortium(view.state).limits
+        self._models = _models(view, self._rule)
+        self._related = [path for path in self._rule.paths if path.startswith(RELATED)]
         self._paths = [*self._rule.watched_paths, *self._related]
 
     def add_twin(self, twin_id: str) -> bool:
@@ -183,20 +188,31 @@ class _Replay:
         inputs = inputs_of(self._view, self._condition, twin_id, self._added_height, paths)
         self._work.left -= QUERY_WORK * len(inputs.sources)
         wanted = {*own, *(path for _, path in related)}
-        sources, holders = [], keys_holding(wanted)
-        for it in inputs.sources:
-            if reads(it.twin_id, it.key):
-                sources.append(it)
-            elif it.key.startswith(RELATIONSHIP_PREFIX) or (" " in it.column and it.key in wanted):
+        sources = []
+        holders = keys_holding(wanted)
+        for source in inputs.sources:
+            if reads(source.twin_id, source.key):
+                sources.append(source)
+            elif source.key.startswith(RELATIONSHIP_PREFIX) or (
+                " " in source.column and source.key in wanted
+            ):
                 return None
-            elif it.key in holders:  # it has no twin, so nothing is loaded
-                sources.append(Source(it.column, "", it.key, lost=((0, END_US, _HIDDEN_MAP),)))
+            elif source.key in holders:  # it has no twin, so nothing is loaded
+                sources.append(
+                    Source(source.column, "", source.key, lost=((0, END_US, _HIDDEN_MAP),))
+                )
         return replace(inputs, sources=sources)
 
     def _add_twin(self, twin_id: str, inputs: Inputs) -> None:
-        view, report, period = self._view, self._report, self._period
-        private = [it.bound for it in inputs.sources if it.bound and self._is_private(it.bound)]
-        if any(self._as_recorded or gaps.is_closed(view, it, period) for it in private):
+        view = self._view
+        report = self._report
+        period = self._period
+        private = [
+            source.bound
+            for source in inputs.sources
+            if source.bound and self._is_private(source.bound)
+        ]
+        if any(self._as_recorded or gaps.is_closed(view, bound, period) for bound in private):
             report.blind, report.blind_notes = report.blind + 1, gaps.extra_warnings(view)
             return
         report.twins += 1
@@ -212,7 +228,8 @@ class _Replay:
             return
         by_own_times = bool(private) or self._goes_by_own_times(inputs)
         course = self._course(twin_id, inputs, by_own_times=by_own_times)
-        case, add = self._case(twin_id, inputs, course), partial(self._add_act, twin_id)
+        case = self._case(twin_id, inputs, course)
+        add = partial(self._add_act, twin_id)
         if by_own_times and self._goes_by_episodes():
             report.by_episodes += 1
             reached_us = EpisodeJudge(case, episodes, add).follow(course)
@@ -223,10 +240,12 @@ class _Replay:
             report.cut_at = f"in {twin_id}{after}"
 
     def _course(self, twin_id: str, inputs: Inputs, *, by_own_times: bool) -> Course:
-        view, report, period = self._view, self._report, self._period
+        view = self._view
+        report = self._report
+        period = self._period
         is_raw = not by_own_times and (self._as_recorded or self._rule.second is not None)
-        for it in () if is_raw else inputs.sources:
-            report.corrections += count_in(view, it.twin_id, it.key, period)
+        for source in () if is_raw else inputs.sources:
+            report.corrections += count_in(view, source.twin_id, source.key, period)
         if by_own_times:
             report.by_own_times += 1
             return own_times.course(view, twin_id, inputs, period, self._work)
@@ -243,11 +262,12 @@ class _Replay:
 
     def _rule_reads(self, twin_id: str, inputs: Inputs) -> bool:
         """Returns whether the rule could read its inputs now. The second edition reads its twin."""
-        view, author = self._view, acting_identity(f"{self._report.member}/{self._rule.name}@1")
+        view = self._view
+        author = acting_identity(f"{self._report.member}/{self._rule.name}@1")
         wanted = [(twin_id, it) for it in self._rule.paths] if self._rule.second is None else []
         paths = {related_path(it)[1] for it in self._related}
-        others = (it for it in inputs.sources if it.twin_id not in ("", twin_id))
-        wanted += [(it.twin_id, it.key) for it in others if it.key in paths]
+        others = (source for source in inputs.sources if source.twin_id not in ("", twin_id))
+        wanted += [(other.twin_id, other.key) for other in others if other.key in paths]
         return all(
             view.visibility.access(view.twin(it)).decide(author, Permission.READ, path).allowed
             for it, path in wanted
@@ -266,7 +286,10 @@ class _Replay:
     def _goes_by_episodes(self) -> bool:
         """The episodes know nothing of what the rule would have done to its own condition."""
         own = {
-            path for it in self._rule.actions if not it.relationship for path, _ in it.assignments
+            path
+            for action in self._rule.actions
+            if not action.relationship
+            for path, _ in action.assignments
         }
         is_apart = own.isdisjoint(keys_holding(self._condition.paths))
         return is_apart and self._condition.duration_us > 0 and not self._report.each_sample
@@ -281,19 +304,21 @@ class _Replay:
         self._report.cut_episodes += not is_whole
         path = condition.peak_path
         key = path_in_twin(path)
-        unit = next((it.unit for it in inputs.sources if it.key == key), "")
+        unit = next((source.unit for source in inputs.sources if source.key == key), "")
         self._report.add_episodes(twin_id, unit, every, self._period, self._view.visibility.time_us)
-        return [it for it in every if it.overlaps(*self._period)]
+        return [episode for episode in every if episode.overlaps(*self._period)]
 
     def _case(self, twin_id: str, inputs: Inputs, course: Course) -> Case:
-        view, path, report = self._view, self._rule.path, self._report
+        view = self._view
+        path = self._rule.path
+        report = self._report
         case = Case(
-            *(self._condition, twin_id, {it.column for it in inputs.sources}, self._period),
+            *(self._condition, twin_id, {source.column for source in inputs.sources}, self._period),
             *(cache(partial(_only_target, view, twin_id)), self._limits, report.protocol),
             *(report.counts, self._work),
         )
         if path and view.visibility.reads(TwinId(twin_id), path):
-            first = min((it.update[:2] for it in course.steps if it.update), default=(0, 0))
+            first = min((step.update[:2] for step in course.steps if step.update), default=(0, 0))
             case.derived = value_at(
                 view, twin_id, path, version_before(view, twin_id, *first)
             ).value
@@ -311,7 +336,10 @@ class _Replay:
             report.outcomes.append(self._outcome(twin_id, act))
 
     def _outcome(self, twin_id: str, act: Act) -> TrialOutcome:
-        view, update, count, action = self._view, act.step.update, 0, self._rule.fan_out
+        view = self._view
+        update = act.step.update
+        count = 0
+        action = self._rule.fan_out
         sentences = [act.reason, *map(sentence, act.operations)]
         if self._condition.silent and act.written_us:
             sentences.insert(0, f"nothing was written since {moment(act.written_us)}")
@@ -320,7 +348,7 @@ class _Replay:
             count = view.scalar(select(func.count()).select_from(links))
             self._work.left -= count
             targets = f"for each {EACH_ID} of the {count:,} related by {action.relationship}"
-            sentences += [f"{targets}: {sentence(each)}" for each in act.each]
+            sentences += [f"{targets}: {sentence(operation)}" for operation in act.each]
         transaction_id = ""
         if update and update.version:
             query = select(schema.transactions.c.transaction_id)
@@ -335,7 +363,7 @@ class _Replay:
             transaction_id=bytes.fromhex(transaction_id),
             version=update.version if update else 0,
             sentences=tuple(filter(None, sentences)),
-            inputs=tuple(RuleInput.of(*it) for it in act.inputs),
+            inputs=tuple(RuleInput.of(*source) for source in act.inputs),
             triggered=update is None,
             related_twins=count,
         )

@@ -110,7 +110,8 @@ class Report:
         for it in every:
             if it.state != State.HELD:
                 self.counts.unchecked.update([it.reason] * (it.state == State.UNKNOWN))
-                start_us, end_us = max(it.start_us, period.from_us), min(it.to_us, period.to_us)
+                start_us = max(it.start_us, period.from_us)
+                end_us = min(it.to_us, period.to_us)
                 end = end_us if end_us < END_US else None
                 if start_us < end_us and len(self.not_checked) < self.limit:
                     self.not_checked.append(UncheckedStretch(twin_id, start_us, end, it.reason))
@@ -155,7 +156,8 @@ class Report:
 
     def remarks(self) -> Iterator[str]:
         """Yields the sentences that say what was replayed, and how."""
-        replayed, twins = self.counts.replayed, plural(self.twins, "twin")
+        replayed = self.counts.replayed
+        twins = plural(self.twins, "twin")
         how = "each sample as a transaction of its own" if self.each_sample else "as recorded"
         if self.by_own_times:
             how = "each reading as if it had been recorded at its own time"
@@ -244,7 +246,9 @@ class Report:
             yield "It assumes that no later rule derives the same property, which makes this fail."
         if rule.kind is RuleKind.REQUIRE and self.count and self.by_own_times < self.twins:
             yield "Of each rejected transaction, it names the first sample that breaks the rule."
-        if any(each.relationship and each.kind is not ActionKind.CREATE for each in rule.actions):
+        if any(
+            action.relationship and action.kind is not ActionKind.CREATE for action in rule.actions
+        ):
             yield "Actions go to the twins that are related today, as far as you may see them."
 
     def _reasons_for_silence(self) -> Iterator[str]:

@@ -110,7 +110,9 @@ class Values:
         result = Values({**self.columns}, {**self.own_us}, {**self.written_us}, {*self.by_rules})
         stored = []
         for it in writes:
-            write, column, is_sample = it, it.column, is_series(it.column)
+            write = it
+            column = it.column
+            is_sample = is_series(it.column)
             value: Any = it.value
             if is_sample and type(value) is int and type(result.get(column)) is float:
                 write = it._replace(value=double_if_equal(value))

@@ -61,11 +61,12 @@ def course(
     """
     sources = defaultdict[str, list[Source]](list)
     sources[twin_id] += [Source(it, twin_id, it) for it in (MODEL, RETIRED)]
-    for it in inputs.sources:
-        sources[it.twin_id].append(replace(it, eras=()))  # the ledger converts no unit
+    for source in inputs.sources:
+        sources[source.twin_id].append(replace(source, eras=()))  # the ledger converts no unit
     hidden = [Write(0, it.column, Unreadable(State.UNKNOWN, it.lost[0][2])) for it in sources[""]]
     own, *related = (_Timeline(view, k, it, work, is_raw) for k, it in sources.items() if k)
-    end_us, second = min(period.to_us, view.visibility.time_us), inputs.condition.rule.second
+    end_us = min(period.to_us, view.visibility.time_us)
+    second = inputs.condition.rule.second
     versions = own.versions_of(period)
     if second and second.is_timed:  # any write may end a silence, also one of an older sample
         recorded = own.recorded_in(period)
@@ -77,16 +78,18 @@ def course(
     first_us, last_us = (own.block_time_us(it - 1) for it in (versions.start, versions.stop))
     earlier = [Step(0, 0, hidden), *own.values_at(versions.start - 1)]
     entries, stop = own.steps(versions, is_own=True)
-    for each in related:
-        start, stop_us = own.position_of(versions.start), max(end_us, last_us + 1)
-        shared = each.recorded_in(Period(max(period.from_us, first_us), stop_us))
+    for timeline in related:
+        start = own.position_of(versions.start)
+        stop_us = max(end_us, last_us + 1)
+        shared = timeline.recorded_in(Period(max(period.from_us, first_us), stop_us))
         shared = range(
-            min(shared.start, version_before(view, each.twin_id, *start) + 1), shared.stop
+            min(shared.start, version_before(view, timeline.twin_id, *start) + 1), shared.stop
         )
-        earlier += each.values_at(shared.start - 1)
-        more, reached = each.steps(shared, is_own=False)
-        entries, stop = entries + more, min(stop, reached)
-    steps = [*_merged([it for it in entries if it[0] < stop])]
+        earlier += timeline.values_at(shared.start - 1)
+        more, reached = timeline.steps(shared, is_own=False)
+        entries = entries + more
+        stop = min(stop, reached)
+    steps = [*_merged([entry for entry in entries if entry[0] < stop])]
     begin_us = period.from_us if first_us <= period.from_us < end_us else None
     return Course(earlier, begin_us, steps, 0 if stop < _LAST else end_us, stop < _LAST)
 
@@ -94,9 +97,9 @@ def course(
 def _merged(entries: list[tuple[_Position, Step]]) -> Iterator[Step]:
     """Yields the steps in order. The related twins' changes join the first of their transaction."""
     for _, group in groupby(sorted(entries, key=itemgetter(0)), itemgetter(0)):
-        steps = [it for _, it in group]
-        first, *later = [it for it in steps if it.update] or [steps[0]._replace(writes=())]
-        related = [write for it in steps if not it.update for write in it.writes]
+        steps = [step for _, step in group]
+        first, *later = [step for step in steps if step.update] or [steps[0]._replace(writes=())]
+        related = [write for step in steps if not step.update for write in step.writes]
         yield first._replace(writes=[*first.writes, *related]) if related else first
         yield from later
 
@@ -106,11 +109,12 @@ def by_sample(whole: Course) -> Course:
     steps = []
     for step in whole.steps:
         series = defaultdict[str, list[Write]](list)
-        for it in step.writes:
-            series[it.column if is_own_sample(it.column) else ""].append(it)
-        others, samples = series.pop("", []), [*heapq.merge(*series.values(), key=itemgetter(0))]
+        for write in step.writes:
+            series[write.column if is_own_sample(write.column) else ""].append(write)
+        others = series.pop("", [])
+        samples = [*heapq.merge(*series.values(), key=itemgetter(0))]
         if others or not samples:
-            time_us = max([it.time_us for it in others], default=step.time_us)
+            time_us = max([other.time_us for other in others], default=step.time_us)
             steps.append(step._replace(time_us=time_us, writes=others))
         groups = groupby(samples, itemgetter(0))
         steps += [step._replace(time_us=time_us, writes=[*it]) for time_us, it in groups]
@@ -174,11 +178,12 @@ class _Timeline:
 
     def values_at(self, version: int) -> Iterator[Step]:
         """Yields a step for each value after a version."""
-        for key in sorted({it.key for it in self.sources}) if version else ():
+        for key in sorted({source.key for source in self.sources}) if version else ():
             self.work.left -= QUERY_WORK
             past = past_values.value_at(self.view, self.twin_id, key, version)
             self.work.charge_for(past.value)
-            row, writes = self._update(past.version), self._writes(key, past)
+            row = self._update(past.version)
+            writes = self._writes(key, past)
             yield Step(row.block_time_us if row else 0, past.time_us, _by(row, writes))
 
     def steps(
@@ -186,14 +191,15 @@ class _Timeline:
     ) -> tuple[list[tuple[_Position, Step]], _Position]:
         """Returns whole transactions, and the first that there was no work for."""
         updates, writes, end = self._load(versions)
-        steps, is_listed = list[tuple[_Position, Step]](), is_own and self._reads_all()
+        steps = list[tuple[_Position, Step]]()
+        is_listed = is_own and self._reads_all()
         for position, group in groupby(updates, itemgetter(0, 1)):
             rows = [*group]
             if end < versions.stop and rows[-1].version >= end - 1:  # it may have more updates
                 return steps, position
             count = self._causes(rows) if is_own else 0
             for part, is_written in ((rows[:count], True), (rows[count:], False)):
-                written = [it for row in part for it in _by(row, writes.get(row.version, []))]
+                written = [write for row in part for write in _by(row, writes.get(row.version, []))]
                 if written or (part and is_written and is_listed):
                     step = _step(part[-1], written, is_written=is_written)
                     steps.append((position, step if is_own else step._replace(update=None)))
@@ -201,31 +207,36 @@ class _Timeline:
 
     def _causes(self, rows: Sequence[Row[Any]]) -> int:
         """Returns how many updates of a transaction the rules saw: none of a `when`'s effects."""
-        if not any(is_rule_version(it.authors) for it in rows):
-            return len(rows) * any(it.kind in CAUSES for it in rows)
+        if not any(is_rule_version(row.authors) for row in rows):
+            return len(rows) * any(row.kind in CAUSES for row in rows)
         definition_of = rules.definitions(self.view)
-        effects = (at for at, it in enumerate(rows) if rules.is_when(it.authors, definition_of))
+        effects = (at for at, row in enumerate(rows) if rules.is_when(row.authors, definition_of))
         count = next(effects, len(rows))
-        causes = [it for it in rows[:count] if it.kind in CAUSES]
+        causes = [row for row in rows[:count] if row.kind in CAUSES]
         return count if causes and not is_rule_version(causes[0].authors) else 0
 
     def _load(self, versions: range) -> tuple[list[Row[Any]], dict[int, list[Write]], int]:
         """Returns the updates, their writes by version, and the version at which they are cut."""
-        view, twin_id, fixed = self.view, self.twin_id, _CORRECTIONS
+        view = self.view
+        twin_id = self.twin_id
+        fixed = _CORRECTIONS
         count = max(self.work.left, 0) // (6 * ROW_WORK)  # most of the work is left for judging
         need = Need(twin_id, take=Take.FIRST_RECORDED, count=count + 1, versions=versions)
-        table, writes = self._samples(need).c, defaultdict[int, list[Write]](list)
+        table = self._samples(need).c
+        writes = defaultdict[int, list[Write]](list)
         samples = select(table.version, table.series, table.time_us, table.number, table.json)
         samples = samples.where(self._is_sample(table)).order_by(table.version, table.position)
         rows, end = self._rows(samples, versions, count)
-        for it in rows:
-            writes[it.version] += self._writes(SERIES_PREFIX + it.series, _sample(it))
+        for row in rows:
+            writes[row.version] += self._writes(SERIES_PREFIX + row.series, _sample(row))
         changes = select(*past_values.CHANGE_COLUMNS).where(self._is_change())
         changes = changes.order_by(_CHANGES.version, _CHANGES.key)
         rows, end = self._rows(changes, range(versions.start, end), count)
-        for it in rows:
-            past = PastValue(past_values.changed_value(view, twin_id, it), it.version, it.time_us)
-            writes[it.version] += self._writes(it.key, past)
+        for row in rows:
+            past = PastValue(
+                past_values.changed_value(view, twin_id, row), row.version, row.time_us
+            )
+            writes[row.version] += self._writes(row.key, past)
         if self.is_raw and sample_values.corrected_height(view):
             query = select(fixed.version, fixed.series, fixed.time_us, fixed.withdrawn)
             query = query.add_columns(fixed.number, fixed.json).where(self._is_sample(fixed))
@@ -244,18 +255,22 @@ class _Timeline:
 
     def _correction(self, rows: Sequence[Row[Any]]) -> Iterator[Write]:
         """Yields its new values, and then the latest sample that it leaves."""
-        key, version = SERIES_PREFIX + rows[0].series, rows[0].version
-        for it in (it for it in rows if not it.withdrawn):
-            yield from self._writes(key, _sample(it), Role.CORRECTED)
+        key = SERIES_PREFIX + rows[0].series
+        version = rows[0].version
+        for row in (it for it in rows if not it.withdrawn):
+            yield from self._writes(key, _sample(row), Role.CORRECTED)
         self.work.left -= QUERY_WORK
         latest = past_values.value_at(self.view, self.twin_id, key, version)
         yield from self._writes(key, latest, Role.LATEST)
 
     def _rows(self, query: Select[Any], versions: range, count: int) -> tuple[list[Row[Any]], int]:
         """Returns about so many rows, and the version before which they are complete."""
-        columns, rows, weight = query.selected_columns, [], 0
+        columns = query.selected_columns
+        rows = []
+        weight = 0
         query = query.where(columns.version.between(versions.start, versions.stop - 1))
-        query, has_json = query.limit(count + 1), "json" in columns
+        query = query.limit(count + 1)
+        has_json = "json" in columns
         with self.view.connection.execute(query.execution_options(yield_per=1_000)) as result:
             for row in result:
                 rows.append(row)
@@ -272,13 +287,13 @@ class _Timeline:
             value = True  # a rule reads none of its properties
         if value is UNKNOWN:
             value = Unreadable(State.UNKNOWN, PRUNED if self.view.history_from > 1 else _TOO_LARGE)
-        own = (it for it in self.sources if it.key == key)
-        return [Write(*it.reading(time_us, value, 0, version)[:3], role) for it in own]
+        own = (source for source in self.sources if source.key == key)
+        return [Write(*source.reading(time_us, value, 0, version)[:3], role) for source in own]
 
     def _samples(self, need: Need) -> FromClause:
         """Returns the needed samples with the names of their twins and series."""
         view, ids = self.view, schema.series_ids
-        needs = (replace(need, series=it) for it in self._series())
+        needs = (replace(need, series=series) for series in self._series())
         if self.is_raw and sample_values.corrected_height(view):
             rows = as_recorded(table_for(view, needs))
         else:
@@ -287,14 +302,14 @@ class _Timeline:
         return select(ids.c.twin_id, ids.c.series, rows).select_from(joined).subquery()
 
     def _series(self) -> list[str]:
-        keys = {it.key for it in self.sources}
-        return sorted(it.removeprefix(SERIES_PREFIX) for it in keys if is_series(it))
+        keys = {source.key for source in self.sources}
+        return sorted(key.removeprefix(SERIES_PREFIX) for key in keys if is_series(key))
 
     def _is_sample(self, table: Any) -> Any:
         return (table.twin_id == self.twin_id) & table.series.in_(self._series())
 
     def _is_change(self) -> Any:
-        keys = [it.key for it in self.sources if not is_series(it.key)]
+        keys = [source.key for source in self.sources if not is_series(source.key)]
         return (_CHANGES.twin_id == self.twin_id) & _CHANGES.key.in_(keys)
 
     def _reads_all(self) -> bool:
@@ -305,7 +320,7 @@ class _Timeline:
 def _by(update: Any, writes: list[Write]) -> list[Write]:
     """Marks the writes of an update that a rule has made."""
     is_by_rule = update is not None and is_rule_version(update.authors)
-    return [it._replace(is_by_rule=True) for it in writes] if is_by_rule else writes
+    return [write._replace(is_by_rule=True) for write in writes] if is_by_rule else writes
 
 
 def _sample(row: Row[Any]) -> PastValue:
@@ -313,7 +328,7 @@ def _sample(row: Row[Any]) -> PastValue:
 
 
 def _step(row: Row[Any], writes: list[Write], *, is_written: bool) -> Step:
-    dated = [it for it in writes if it.role is not Role.LATEST]
-    samples = [it for it in dated if is_series(it.column)]
-    time_us = max([it.time_us for it in samples or dated], default=row.time_us)
+    dated = [write for write in writes if write.role is not Role.LATEST]
+    samples = [write for write in dated if is_series(write.column)]
+    time_us = max([sample.time_us for sample in samples or dated], default=row.time_us)
     return Step(row.block_time_us, time_us, writes, Update._make(row[:4]), is_written)

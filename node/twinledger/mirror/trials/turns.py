@@ -104,13 +104,17 @@ class Turn:
     """
 
     def __init__(self, case: Case, before: Values, step: Step) -> None:
-        self._case, self._rule, self._before = case, case.condition.rule, before
-        self.step, self.budget = step, deciding.transaction_budget(case.limits)
+        self._case = case
+        self._rule = case.condition.rule
+        self._before = before
+        self.step = step
+        self.budget = deciding.transaction_budget(case.limits)
         self.after, self._writes = before.after(step.writes, step.now_us)
         self.acts: list[Act] = []
         self.effects: list[list[Write]] = []
         self.unknown = ""
-        self.read, self._earlier = partial(self._read, self.after), partial(self._read, before)
+        self.read = partial(self._read, self.after)
+        self._earlier = partial(self._read, before)
         self._moments = Moments(self.read, self._earlier, self.budget)
 
     def _read(self, values: Values, path: str) -> object:
@@ -122,7 +126,9 @@ class Turn:
 
     def when(self, second: Edition2Clauses) -> None:
         """Decides a `when` of the second edition."""
-        step, watch, moments = self.step, self._case.watch, self._moments
+        step = self.step
+        watch = self._case.watch
+        moments = self._moments
         watcher = self._watcher(second)
         moments.add(second, arrivals := self._arrivals())
         watcher.watch(moments)
@@ -159,7 +165,8 @@ class Turn:
 
     def first_when(self) -> None:
         """Decides a `when` of the first edition."""
-        time_us, past = self._cause_us(), self.past()
+        time_us = self._cause_us()
+        past = self.past()
         if not self.is_true(time_us):
             return
         if past and deciding.holds(self._rule.expression, past, self.step.now_us, self.budget):
@@ -191,7 +198,8 @@ class Turn:
 
     def after_effects(self, second: Edition2Clauses) -> None:
         """Follows a rule's effects. They end a run and begin none, which the ledger reports."""
-        watcher, past = self._watcher(second), self.past()
+        watcher = self._watcher(second)
+        past = self.past()
         is_lost = second.reads_before or not second.is_timed  # else a trigger makes up for it
         if is_lost and watcher.holds(self._moments.read) and not (past and watcher.holds(past)):
             self._add(OutcomeKind.FAILED, self.step.time_us, self._moments.read, _MADE_TRUE)
@@ -200,7 +208,9 @@ class Turn:
 
     def require(self) -> None:
         """Decides a `require`."""
-        rule, step, moments = self._rule, self.step, self._moments
+        rule = self._rule
+        step = self.step
+        moments = self._moments
         if (second := rule.second) is None:
             if not deciding.holds(rule.expression, self.read, step.now_us, self.budget):
                 self._add(OutcomeKind.REJECTED, self._cause_us(), moments.read)
@@ -219,7 +229,9 @@ class Turn:
 
     def derive(self) -> None:
         """Decides a `derive`."""
-        rule, cause, reason = self._rule, self._cause(self._cause_us()), ""
+        rule = self._rule
+        cause = self._cause(self._cause_us())
+        reason = ""
         value: Any = MISSING
         old: Any = self._case.derived
         try:
@@ -243,7 +255,8 @@ class Turn:
 
     def reject(self, error: LedgerError) -> None:
         """Makes the rejection of a transaction that is too costly its only act."""
-        self.acts, self.effects = [], []
+        self.acts = []
+        self.effects = []
         self._moments.end()
         self._add(OutcomeKind.REJECTED, self.step.time_us, self._moments.read, error.summary)
 
@@ -261,7 +274,8 @@ class Turn:
             if type(value) is Unreadable:
                 self.unknown = value.reason
                 continue
-            is_new, own = role is Role.WRITTEN, batches[key]
+            is_new = role is Role.WRITTEN
+            own = batches[key]
             kind = EventKind.SAMPLES_RECORDED if is_new else EventKind.SAMPLES_CORRECTED
             if not own or own[-1].kind is not kind or own[-1].times_us[-1:] > [time_us]:
                 own.append(Detail(0, kind, self._case.twin_id, key, [], []))
@@ -294,11 +308,15 @@ class Turn:
             read_operation(operation, cause.limits)
         limits = cause.limits
         writes = [
-            Write(cause.time_us, path_of(it), MISSING if it.delete else from_wire(it.set, limits))
+            Write(
+                cause.time_us,
+                path_of(change),
+                MISSING if change.delete else from_wire(change.set, limits),
+            )
             for operation in operations
             if operation.update_twin.twin_id == cause.twin_id
-            for it in operation.update_twin.changes
-            if path_of(it) in self._case.columns
+            for change in operation.update_twin.changes
+            if path_of(change) in self._case.columns
         ]
         self.effects += [writes] * bool(writes)
 
@@ -310,7 +328,7 @@ class Turn:
 
     def _add(self, kind: OutcomeKind, time_us: int, read: Read, *rest: Any) -> None:
         paths = self._case.condition.paths
-        inputs = [(it, self.peek(read, HAD + it), self.peek(read, it)) for it in paths]
+        inputs = [(path, self.peek(read, HAD + path), self.peek(read, path)) for path in paths]
         self._case.work.left -= len(inputs)
         self.acts.append(Act(kind, time_us, self.step, inputs, self.written_us(True), *rest))
 
@@ -338,16 +356,20 @@ class Turn:
         """Returns the time of the cause; None if nothing that the condition reads was written."""
         second, now_us = self._rule.second, self.step.now_us
         paths = second.condition_paths if second else self._rule.expression.paths
-        written = {it.column: self.after.own_us.get(it.column, now_us) for it in self._writes}
+        written = {
+            write.column: self.after.own_us.get(write.column, now_us) for write in self._writes
+        }
         times_us = times_of_change(paths, self._before.get, self.after.get, written, now_us)
         return deciding.time_of_cause(times_us, now_us) if times_us else None
 
     def written_us(self, is_past: bool) -> int:
         """Returns the last sign of life of the values that must be silent, or 0."""
-        values, times_us = self._before if is_past else self.after, [0]
+        values = self._before if is_past else self.after
+        times_us = [0]
         knows_old_data = Feature.OLD_DATA.is_in(self._case.protocol)
         for path in self._case.condition.silent:
-            key, doubt = holder_of(path, values.get), values.columns.get(DOUBT)
+            key = holder_of(path, values.get)
+            doubt = values.columns.get(DOUBT)
             if type(value := values.get(key)) is Unreadable or doubt:
                 self.unknown = value.reason if type(value) is Unreadable else str(doubt)
             elif key and knows_old_data and key not in values.by_rules:
@@ -358,14 +380,19 @@ class Turn:
 
     def fire(self, time_us: int, read: Read) -> None:
         """Plans a firing with the values of this moment."""
-        rule, cause, needed = self._rule, self._cause(time_us), self.unknown
-        operations, each, reason, self.unknown = [], [], "", ""
+        rule = self._rule
+        cause = self._cause(time_us)
+        needed = self.unknown
+        operations = []
+        each = []
+        reason = ""
+        self.unknown = ""
         try:
             planned = planning.plan_actions(
                 rule, cause, read, self._case.related, lambda _: f"{rule.name}-{_NEW_ID}"
             )
             if (action := rule.fan_out) is not None:
-                values = [decode_leaf(it) for it in planning.plan_values(action, cause, read)]
+                values = [decode_leaf(value) for value in planning.plan_values(action, cause, read)]
                 each = planning.plan_action(action, EACH_ID, cause, [*map(to_wire, values)])
             self._apply(planned, cause)
             operations = planned
@@ -375,7 +402,8 @@ class Turn:
             reason = "" if self.unknown else error.reason
         except LedgerError as error:
             each, reason = [], self._reason(error)
-        kind, self.unknown = OutcomeKind.FAILED if reason else OutcomeKind.FIRED, needed
+        kind = OutcomeKind.FAILED if reason else OutcomeKind.FIRED
+        self.unknown = needed
         self._add(kind, time_us, read, reason, operations, each)
 
     def hold_back(self, time_us: int) -> None:

@@ -49,7 +49,7 @@ def next_change_us(
         return value(condition, time_us)
 
     def probed(time_us: int) -> object:
-        return [value(each, time_us) for each in _probes(condition)]
+        return [value(probe, time_us) for probe in _probes(condition)]
 
     with suppress_codes(Code.RULE_TOO_COSTLY):
         time_us, present = now_us, truth(now_us)
@@ -89,7 +89,7 @@ def _add_probes(node: Node, probes: list[Node]) -> bool:
     if name in ("exists", "all"):  # its parts have no value without its variable
         probes += [_call("now")] if node.reads_now else []
         return False
-    moving = [each for each in arguments if _add_probes(each, probes)]
+    moving = [argument for argument in arguments if _add_probes(argument, probes)]
     if not moving:
         return name == "now"
     if name == "?:" or (len(moving) == 1 and name in _MONOTONIC):

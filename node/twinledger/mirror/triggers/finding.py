@@ -86,7 +86,9 @@ class Finder:
 
     def __init__(self, database: Database, member: str, entries_max: int = ENTRIES_MAX) -> None:
         """`member` runs this mirror."""
-        self._database, self._member, self._entries_max = database, member, entries_max
+        self._database = database
+        self._member = member
+        self._entries_max = entries_max
         self.checks = self._sent_us = 0
         self._forget()
 
@@ -166,7 +168,8 @@ class Finder:
             self._forget()
             return
         if height != self.height and not self.is_needed:
-            protocol, after = load_protocol(state).at(height + 1), self.height
+            protocol = load_protocol(state).at(height + 1)
+            after = self.height
             if (
                 Feature.PRIVATE_SERIES.is_in(protocol)
                 and not self._has_private
@@ -181,7 +184,9 @@ class Finder:
         if is_time or (height != self.height and self.is_needed):
             self._take_rules(connection, state)
         if is_time:
-            self.is_needed, self.damage, self._sweep_us = True, None, now_us + SWEEP_US
+            self.is_needed = True
+            self.damage = None
+            self._sweep_us = now_us + SWEEP_US
             for owner in self.schedule.members:
                 self._sweep(owner, None)
         if now_us >= self._crowded_sweep_us:
@@ -198,12 +203,15 @@ class Finder:
 
     def _has_rules(self, connection: Connection, state: RuleState, after: int) -> bool:
         versions = connection.execute(_NEW_VERSIONS, {"after": after}).all()
-        definitions = (find_definition(state, *each) for each in versions)
-        return any(it and (needs_triggers(it) or may_report(it, state)) for it in definitions)
+        definitions = (find_definition(state, *version) for version in versions)
+        return any(
+            definition and (needs_triggers(definition) or may_report(definition, state))
+            for definition in definitions
+        )
 
     def _take_rules(self, connection: Connection, state: RuleState) -> None:
-        members = self.schedule.members = [each.name for each in load_consortium(state).members]
-        if (fleets := [state.get(fleet_key(each)) for each in members]) != self._fleets:
+        members = self.schedule.members = [member.name for member in load_consortium(state).members]
+        if (fleets := [state.get(fleet_key(member)) for member in members]) != self._fleets:
             self._fleets = fleets
             self._queue_changed(self.schedule.pop_readers())
         if not self.is_needed:  # the first sweep covers them all
@@ -275,7 +283,9 @@ class Finder:
         outlooks = Outlooks(state, agreed, self.height, now_us)
         until_s = time.monotonic() + _SLICE_S
         while turn := self._queue.next_turn():
-            lane, item, started_s = turn[0], next(iter(turn[1])), time.monotonic()
+            lane = turn[0]
+            item = next(iter(turn[1]))
+            started_s = time.monotonic()
             if isinstance(item, _Sweep):
                 self._continue(connection, lane, item)
             else:
@@ -286,7 +296,8 @@ class Finder:
                 break
         if not may_send:
             return []
-        batch, until_s = [], time.monotonic() + 3 * _SLICE_S
+        batch = []
+        until_s = time.monotonic() + 3 * _SLICE_S
         for entry in self.schedule.next_batch(min(BATCH_MAX, agreed.limits.max_operations), now_us):
             if entry.height != self.height:
                 self._check(outlooks, entry.twin_id, now_us)

@@ -88,7 +88,8 @@ class Outlooks:
     ) -> None:
         """`next_change` says when to look again at a condition that reads `now`."""
         self._next_change = next_change
-        self._state, self._own = state, OwnState(state)
+        self._state = state
+        self._own = OwnState(state)
         self._before = Overlay(self._own)
         self._book = RuleBook(agreed)
         self._limits, self._now_us = agreed.limits, now_us
@@ -126,7 +127,8 @@ class Outlooks:
         return outlook
 
     def _of_rule(self, twin: TwinRecord, rule: ActiveRule) -> Outlook:
-        outlook, second = Outlook(twin.owner, rule.full_name), rule.definition.second
+        outlook = Outlook(twin.owner, rule.full_name)
+        second = rule.definition.second
         is_timed = second is not None and second.is_timed and not twin.retired
         if second and is_timed and self._own.attempt(self._take_turn, twin, rule, second, outlook):
             outlook.at_us = self._now_us  # only the ledger can tell whether it refuses this too
@@ -140,7 +142,9 @@ class Outlooks:
         self, twin: TwinRecord, rule: ActiveRule, second: Edition2Clauses, outlook: Outlook
     ) -> None:
         """Fills in the outlook of a timed rule. What its turn writes is thrown away."""
-        state, now_us, budget = self._before, self._now_us, transaction_budget(self._limits)
+        state = self._before
+        now_us = self._now_us
+        budget = transaction_budget(self._limits)
         targets = [
             tallies.only_target(state, twin.twin_id, relationship)
             for relationship in second.relationships

@@ -135,8 +135,9 @@ class Schedule:
             self._leave_lane(entry)
 
     def _has_room(self, outlooks: Sequence[Outlook], now_us: int) -> bool:
-        owner, most = outlooks[0].owner, self._entries_max
-        if any(each.at_us == now_us for each in outlooks):
+        owner = outlooks[0].owner
+        most = self._entries_max
+        if any(outlook.at_us == now_us for outlook in outlooks):
             most += max(most // 10, BATCH_MAX)
         if len(self) < most or self._counts[owner] < most // len(self.members):
             return True
@@ -152,7 +153,8 @@ class Schedule:
                     del self._readers[target]
 
     def _update(self, entry: Entry, outlook: Outlook, height: int, now_us: int) -> None:
-        is_due, earlier_us = outlook.at_us == now_us, entry.outlook.at_us
+        is_due = outlook.at_us == now_us
+        earlier_us = entry.outlook.at_us
         entry.outlook, entry.height = outlook, height
         self._counts[outlook.owner] += 1
         for target in outlook.targets:
@@ -175,7 +177,9 @@ class Schedule:
         """Forgets that an entry was due."""
         self.due.pop(entry, None)
         self.failing.pop(entry, None)
-        entry.rejections, entry.batch_max, entry.continued = 0, BATCH_MAX, None
+        entry.rejections = 0
+        entry.batch_max = BATCH_MAX
+        entry.continued = None
 
     def _send_us(self, entry: Entry) -> int | None:
         outlook = entry.outlook
@@ -199,7 +203,7 @@ class Schedule:
         if wake_us == entry.wake_us:
             return
         if len(self._timers) > 2 * len(self) + _STALE_TIMERS_MAX:
-            self._timers = sorted({each for each in self._timers if self._timed(*each)})
+            self._timers = sorted({timer for timer in self._timers if self._timed(*timer)})
         entry.wake_us = wake_us
         if wake_us is not None:
             heapq.heappush(self._timers, (wake_us, entry.twin_id, entry.outlook.rule))
@@ -231,7 +235,8 @@ class Schedule:
         """Returns the entries that have read a related twin, or any, since this last did."""
         if target is not None:
             return [*self._readers.pop(target, ())]
-        readers, self._readers = self._readers, {}
+        readers = self._readers
+        self._readers = {}
         return [entry for entries in readers.values() for entry in entries]
 
     # Transactions.
@@ -253,9 +258,11 @@ class Schedule:
         """Returns ready entries of the owner and the rule whose turn it is. They stay ready."""
         self._paused = {lane: until for lane, until in self._paused.items() if until > now_us}
         turn = self._ready.next_turn(self._paused)
-        batch, size = list[Entry](), 0
+        batch = list[Entry]()
+        size = 0
         for entry in () if turn is None else turn[1]:
-            size, size_max = size + entry.size, min(size_max, entry.batch_max)
+            size = size + entry.size
+            size_max = min(size_max, entry.batch_max)
             if batch and size > size_max:
                 break
             batch.append(entry)

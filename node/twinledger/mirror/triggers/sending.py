@@ -74,14 +74,17 @@ class Triggers:
             seconds = await self._find_and_send()
         except Exception as raised:  # noqa: BLE001 - a node's records can provoke any exception
             end_if_cancelled()
-            seconds, self._failures = _RETRY_S, self._failures + 1
+            seconds = _RETRY_S
+            self._failures = self._failures + 1
             self._error = as_ledger_error(raised)
             self._log_once(self._error, "")
         self.report = self._new_report()
         return seconds
 
     async def _find_and_send(self) -> float:
-        finder, clock_us, node = self._finder, self._now_us(), self._follower.progress.node
+        finder = self._finder
+        clock_us = self._now_us()
+        node = self._follower.progress.node
         node_time_us = None if node is None else node.block_time_us
 
         def find() -> tuple[list[Entry], float]:
@@ -117,7 +120,8 @@ class Triggers:
 
     async def _send(self, batch: Sequence[Entry]) -> None:
         ledger = await self._follower.ledger()
-        schedule, before_us = self._finder.schedule, self._now_us()
+        schedule = self._finder.schedule
+        before_us = self._now_us()
         rejection = None
         try:
             receipt = await sender_of(ledger).commit(
@@ -150,7 +154,9 @@ class Triggers:
             _logger.warning("%s", text, extra={"code": error.code}, exc_info=cause)
 
     def _new_report(self) -> TriggerReport:
-        finder, schedule, problem = self._finder, self._finder.schedule, None
+        finder = self._finder
+        schedule = self._finder.schedule
+        problem = None
         if error := self._error or finder.damage:
             self._log_once(error, "")
             problem = _problem(error)
@@ -160,7 +166,8 @@ class Triggers:
         else:
             self._logged.clear()
             problem = _FULL if schedule.is_full else None
-        oldest, now_us = next(iter(schedule.due), None), self._now_us()
+        oldest = next(iter(schedule.due), None)
+        now_us = self._now_us()
         since_us = (oldest and oldest.outlook.at_us) or now_us
         return TriggerReport(
             watched=len(schedule),

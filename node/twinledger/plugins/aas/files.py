@@ -271,7 +271,7 @@ def _documents(package: zipfile.ZipFile, name: str) -> Iterator[bytes]:
     """
     members = {f"/{each.filename}".lower(): each for each in package.infolist()}
     indexes = {path: member for path, member in members.items() if path.endswith(".rels")}
-    size = sum(each.file_size for each in indexes.values())
+    size = sum(index.file_size for index in indexes.values())
     check_size(size, name)
     paths = [
         posixpath.normpath(posixpath.join(path, "../..", link.get("Target", "").lower()))

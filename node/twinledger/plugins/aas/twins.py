@@ -52,16 +52,24 @@ def twins_of(
     identifiables: Sequence[model.Identifiable], position: Position, losses: Counter[str]
 ) -> list[Record]:
     """Returns a twin for each shell and for each submodel without one, and what is lost."""
-    shells = [each for each in identifiables if isinstance(each, model.AssetAdministrationShell)]
-    submodels = {each.id: each for each in identifiables if isinstance(each, model.Submodel)}
+    shells = [
+        identifiable
+        for identifiable in identifiables
+        if isinstance(identifiable, model.AssetAdministrationShell)
+    ]
+    submodels = {
+        identifiable.id: identifiable
+        for identifiable in identifiables
+        if isinstance(identifiable, model.Submodel)
+    }
     reader = _Reader(position, losses)
     unused = dict(submodels)
     for shell in shells:
         ids = sorted({reference.key[0].value for reference in shell.submodel})
         losses["submodels that a shell names and the file lacks"] += len({*ids} - submodels.keys())
         reader.add_twin(shell.id, shell, [submodels[each] for each in ids if each in submodels])
-        for each in ids:
-            unused.pop(each, None)
+        for identifier in ids:
+            unused.pop(identifier, None)
     for submodel in unused.values():
         reader.add_twin(submodel.id, None, [submodel])
     notes = []
@@ -160,7 +168,9 @@ class _Reader:
 
     def _collection(self, elements: Iterable[model.SubmodelElement]) -> _Collection:
         values = (
-            (name, self._value(each, name)) for each in elements for name in [self._name(each)]
+            (name, self._value(element, name))
+            for element in elements
+            for name in [self._name(element)]
         )
         return _Collection({name: value for name, value in values if value is not None})
 
@@ -201,7 +211,7 @@ class _Reader:
         self._losses[_EMPTY] += not element.value and not is_kept
         if isinstance(element, model.SubmodelElementList):
             items = [self._value(each, name) for each in element.value]
-            return items if is_kept or any(each is not None for each in items) else None
+            return items if is_kept or any(item is not None for item in items) else None
         values = self._collection(element.value)
         if self._is_of_mirror and _is_mixed_list(element):
             return [values.get(each.id_short or "") for each in element.value]
@@ -246,8 +256,10 @@ def _units(value: Any) -> Units:
 def _is_mixed_list(collection: model.SubmodelElementCollection) -> bool:
     """Returns whether a mirror wrote a list so, because AAS allows only one type in a list."""
     items = list(collection.value)
-    is_numbered = all(each.id_short == f"item{index}" for index, each in enumerate(items))
-    return is_numbered and len({(type(it), getattr(it, "value_type", None)) for it in items}) > 1
+    is_numbered = all(item.id_short == f"item{index}" for index, item in enumerate(items))
+    return (
+        is_numbered and len({(type(item), getattr(item, "value_type", None)) for item in items}) > 1
+    )
 
 
 def _by_name(submodels: Sequence[model.Submodel]) -> dict[str, model.Submodel]:

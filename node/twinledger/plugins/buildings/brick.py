@@ -94,7 +94,8 @@ class _Graph:
     """Turns rdflib's graph into records. An IRI is a `str` here; other nodes stay rdflib's."""
 
     def __init__(self, graph: Any, name: str) -> None:
-        self._position, self._losses = Position(name), Counter[str]()
+        self._position = Position(name)
+        self._losses = Counter[str]()
         self._about: dict[Any, list[tuple[str, Any]]] = {}
         for subject, predicate, value in graph:
             self._about.setdefault(_node(subject), []).append((str(predicate), _node(value)))
@@ -104,7 +105,9 @@ class _Graph:
 
     def _find_entities(self) -> set[str]:
         """Returns all that the file describes or relates, except for an ontology in it."""
-        named, definitions, is_brick = set[Any](), set[Any](), False
+        named = set[Any]()
+        definitions = set[Any]()
+        is_brick = False
         for subject, statements in self._about.items():
             if _TYPE not in dict(statements) and any(map(_OF_PROPERTY.match, dict(statements))):
                 definitions.add(subject)
@@ -121,7 +124,7 @@ class _Graph:
                 elif terms.direction(predicate):
                     named.add(value)
         entities = {it for it in named - definitions if type(it) is str}
-        entities = {it for it in entities if not terms.is_vocabulary(it)}
+        entities = {entity for entity in entities if not terms.is_vocabulary(entity)}
         self._check(entities, is_brick=is_brick)
         return entities
 
@@ -130,7 +133,9 @@ class _Graph:
             problem = f"is RDF in Turtle without a term of Brick; {RDF_ADVICE}"
         elif not entities:
             problem = "has Brick's terms, but no entity with an IRI; import a building's model"
-        elif relative := min((it for it in entities if it.startswith(terms.RELATIVE)), default=""):
+        elif relative := min(
+            (entity for entity in entities if entity.startswith(terms.RELATIVE)), default=""
+        ):
             problem = (
                 f"has the relative IRI {excerpt(terms.value_text(relative))}, which another"
                 " building could have too; begin the file with @base <urn:YOUR-BUILDING/> ."
@@ -157,7 +162,7 @@ class _Graph:
         yield from sorted(loss_records(self._losses))
 
     def _note(self) -> Note:
-        counts = Counter(terms.split(each)[0] for each in sorted(self._entities))
+        counts = Counter(terms.split(entity)[0] for entity in sorted(self._entities))
         [(namespace, _)] = counts.most_common(1)
         text = f"<{printable(namespace[:200])}NAME> is the twin {terms.twin_prefix(namespace)}NAME"
         if terms.is_placeholder(namespace):
@@ -172,7 +177,8 @@ class _Graph:
                 self._stated[(value, name, iri) if is_inverse else (iri, name, value)] += 1
             else:
                 statements.append((predicate, value))
-        values, twin = self._object(statements, 0), terms.twin_name(iri)
+        values = self._object(statements, 0)
+        twin = terms.twin_name(iri)
         properties = Properties(self._position, twin, self._losses)
         properties.put(
             ("name",), _first(values.get("label", values.get("name")), terms.split(iri)[1])
@@ -208,7 +214,8 @@ class _Graph:
         if depth == _NESTING_MAX:
             self._losses[f"blank nodes that are nested over {_NESTING_MAX} deep"] += 1
             return None
-        items, seen = [], set()
+        items = []
+        seen = set()
         while f"{_RDF}first" in (cell := dict(self._about.get(node, ()))) and node not in seen:
             seen.add(node)
             items.append(self._value(cell[f"{_RDF}first"], depth + 1))

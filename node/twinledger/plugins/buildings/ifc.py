@@ -114,7 +114,9 @@ class _Model:
     """Turns IfcOpenShell's model into records. Dictionaries are by the number of a statement."""
 
     def __init__(self, model: Any, name: str) -> None:
-        self._model, self._position, self._losses = model, Position(name), Counter[str]()
+        self._model = model
+        self._position = Position(name)
+        self._losses = Counter[str]()
         with self._reading("its units"):
             self._units = Units(model)
         self._sets = PropertySets(self._units, self._losses)
@@ -160,7 +162,9 @@ class _Model:
         for kind, what in _LEFT_OUT.items():
             self._losses[what] += len(self._model.by_type(kind))
         sets = self._model.by_type("IfcPropertySetDefinition")
-        self._losses["property sets of no object"] += sum(it.id() not in self._uses for it in sets)
+        self._losses["property sets of no object"] += sum(
+            group.id() not in self._uses for group in sets
+        )
         yield from sorted(loss_records(self._losses))
 
     def _index_values(self) -> None:
@@ -180,8 +184,8 @@ class _Model:
 
     def _define(self, objects: Any, definitions: Any) -> None:
         if objects := _several(objects):
-            for each in objects:
-                self._definitions.setdefault(each.id(), []).extend(_several(definitions))
+            for item in objects:
+                self._definitions.setdefault(item.id(), []).extend(_several(definitions))
             for number in (each.id() for each in _several(definitions)):
                 self._uses[number] = self._uses.get(number, 0) + len(objects)
 
@@ -196,7 +200,7 @@ class _Model:
                 entry, remarks = self._twin(global_id, instance)
             entries.append(entry)
             yield from remarks
-        if any(each != entries[0] for each in entries[1:]):
+        if any(twin_entry != entries[0] for twin_entry in entries[1:]):
             yield from self._refused(instances, "different objects have the same GlobalId")
             yield RefusedTwin(TwinEntry(self._position, global_id))
             return
@@ -206,10 +210,10 @@ class _Model:
         self._ids |= {each.id(): global_id for each in instances}
 
     def _refused(self, instances: list[Any], cause: str) -> Iterator[Record]:
-        for each in instances:
-            cells = [str(each.get_argument(0) or "")]
+        for instance in instances:
+            cells = [str(instance.get_argument(0) or "")]
             yield Refusal(
-                self._position, f"{cause}; have its program renew it", _label(each), cells
+                self._position, f"{cause}; have its program renew it", _label(instance), cells
             )
             yield from dropped(Item.TWINS, Fate.REFUSED, self._position)
 
@@ -261,7 +265,9 @@ class _Model:
         """Returns the values that an object or a type has by itself."""
         if (values := self._type_values.get(number := instance.id())) is None:
             definitions = self._definitions.get(number, ())
-            values = distinct([item for each in definitions for item in self._properties(each)])
+            values = distinct(
+                [item for definition in definitions for item in self._properties(definition)]
+            )
             if instance.is_a("IfcTypeObject"):
                 self._type_values[number] = values
         return values
@@ -292,7 +298,7 @@ class _Model:
         if repeated := stated.total() - len(stated):
             yield Tally(Item.RELATIONSHIPS, Fate.READ, repeated)
             yield Tally(Item.RELATIONSHIPS, Fate.MERGED, repeated)
-        known = [*_VALUE_RELATIONSHIPS, *(each[0] for each in _RELATIONSHIPS)]
+        known = [*_VALUE_RELATIONSHIPS, *(relationship[0] for relationship in _RELATIONSHIPS)]
         for kind in (each for each in self._model.types() if each.startswith("IfcRel")):
             if kind not in known and (others := self._model.by_type(kind, include_subtypes=False)):
                 is_left_out = others[0].is_a("IfcRelationship") and not any(

@@ -48,9 +48,9 @@ class PropertySets:
         """Returns the attributes that are plain values or lists of them, such as Tag."""
         if (kind := instance.is_a()) not in self._attributes:
             self._attributes[kind] = [
-                (index, each.name(), self._units.segment(_type_name(each)))
-                for index, each in enumerate(instance.declaration.as_entity().all_attributes())
-                if index >= _FIRST_OWN_ATTRIBUTE and each.name() not in _READ_ELSEWHERE
+                (index, attribute.name(), self._units.segment(_type_name(attribute)))
+                for index, attribute in enumerate(instance.declaration.as_entity().all_attributes())
+                if index >= _FIRST_OWN_ATTRIBUTE and attribute.name() not in _READ_ELSEWHERE
             ]
         values: Values = {}
         for index, name, unit in self._attributes[kind]:
@@ -66,7 +66,8 @@ class PropertySets:
 
     def of_set(self, definition: Any) -> list[tuple[Keys, Leaves]]:
         """Returns the properties of a set. Several may have one name."""
-        kind, name = definition.is_a(), definition.get_argument(2)
+        kind = definition.is_a()
+        name = definition.get_argument(2)
         if kind in ("IfcPropertySet", "IfcElementQuantity"):
             members = definition.get_argument(4 if kind == "IfcPropertySet" else 5) or ()
             return self._properties(("sets", segment_of(name)), members, 0)
@@ -79,7 +80,8 @@ class PropertySets:
         properties = []
         leaves: Leaves | None
         for member in members:
-            kind, at = member.is_a(), member.get_argument
+            kind = member.is_a()
+            at = member.get_argument
             if kind == "IfcPropertySingleValue":
                 leaves = self._measure((), at(2), at(3))
             elif kind.startswith("IfcQuantity") and type(value := at(3)) in _PLAIN:
@@ -96,7 +98,8 @@ class PropertySets:
 
     def _leaves(self, member: Any, depth: int) -> Leaves | None:
         """Returns the values of one of the rarer kinds of property; None if it is left out."""
-        kind, at = member.is_a(), member.get_argument
+        kind = member.is_a()
+        at = member.get_argument
         if kind.startswith("IfcQuantity") and at(3) is None:
             leaves = []
         elif kind == "IfcPropertyEnumeratedValue":
@@ -140,12 +143,12 @@ class PropertySets:
     def of_material(self, material: Any) -> list[tuple[Keys, Leaves]]:
         """Returns the names of the materials; for layers, in order and with their thicknesses."""
         parts = _material_parts(material)
-        materials = [each if each.is_a("IfcMaterial") else each.Material for each in parts]
+        materials = [part if part.is_a("IfcMaterial") else part.Material for part in parts]
         names = [_plain(each.Name or "") if each else "" for each in materials]
         if not (parts and parts[0].is_a("IfcMaterialLayer")):
             return [(("materials",), [((), sorted(names))])] if names else []
         unit = self._units.segment("IfcLengthMeasure")
-        thicknesses = [_plain(each.LayerThickness or 0.0) for each in parts]
+        thicknesses = [_plain(part.LayerThickness or 0.0) for part in parts]
         return [(("materials",), [((), names)]), (("layers",), [(unit, thicknesses)])]
 
     def of_classification(self, reference: Any) -> list[tuple[Keys, Leaves]]:
@@ -153,7 +156,9 @@ class PropertySets:
         if not reference.is_a("IfcClassificationReference"):
             self._losses["classifications without a code"] += 1
             return []
-        code, system, seen = reference.get_argument(1) or reference.Name, reference, set()
+        code = reference.get_argument(1) or reference.Name
+        system = reference
+        seen = set()
         while system and system.is_a("IfcClassificationReference") and system.id() not in seen:
             seen.add(system.id())
             system = system.ReferencedSource

@@ -26,7 +26,7 @@ class Shapes:
 
     def digest(self, *parts: Any) -> str:
         """Returns the digest of some statements and of all that they refer to."""
-        return _digest(" ".join([self._unit, *sorted([self._text(each) for each in parts])]))
+        return _digest(" ".join([self._unit, *sorted([self._text(part) for part in parts])]))
 
     def _text(self, value: Any) -> str:
         kind = type(value)
@@ -60,7 +60,8 @@ class Shapes:
 
 def _attributes_of(instance: Any) -> list[tuple[int, bool]]:
     """Returns the index of each attribute that counts, and whether it is a set."""
-    declaration, attributes = instance.declaration.as_entity(), []
+    declaration = instance.declaration.as_entity()
+    attributes = []
     for index, attribute in enumerate(declaration.all_attributes()):
         if attribute.name() not in _IGNORED and not declaration.derived()[index]:
             many = attribute.type_of_attribute().as_aggregation_type()

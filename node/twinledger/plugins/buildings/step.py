@@ -60,14 +60,16 @@ def open_model(content: bytes, name: str) -> tuple[Any, list[Refusal]]:
         model: Any = library.open(copy) if copy else library.read(text)
     messages = [each.message for each in log if not _ABOUT_IDS.search(each.message)]
     if not model.good() or len(model.entity_names()) != statements:
-        causes = [each for each in messages if re.match("Entity with|Overwriting", each)]
+        causes = [message for message in messages if re.match("Entity with|Overwriting", message)]
         cause = (causes or messages or ["a statement cannot be read"])[0 if model.good() else -1]
         raise _unreadable(text, name, _offset_in(cause), f"is damaged: {_without_offset(cause)}")
     if len(messages) > _FAULTS_MAX:
         problem = f"breaks its schema {len(messages):,} times: {_without_offset(messages[0])}"
         raise _unreadable(text, name, _offset_in(messages[0]), problem)
     model.post_init()
-    return model, [Refusal(Position(name), _FAULT, _without_offset(each)) for each in messages]
+    return model, [
+        Refusal(Position(name), _FAULT, _without_offset(message)) for message in messages
+    ]
 
 
 def _in_ascii(content: bytes, name: str) -> str:
@@ -98,11 +100,13 @@ def _in_ascii(content: bytes, name: str) -> str:
 
 
 def _count_statements(text: str, name: str) -> int:
-    count, offset = 0, text.index("DATA;") + len("DATA;")
+    count = 0
+    offset = text.index("DATA;") + len("DATA;")
     for number in (1000, 1):
         statements = re.compile(f"(?:{_STATEMENT}){{{number}}}", re.DOTALL)
         while match := statements.match(text, offset):
-            count, offset = count + number, match.end()
+            count = count + number
+            offset = match.end()
     if _DATA_END.match(text, offset):
         return count
     if text.find("END-ISO-10303-21", offset) < 0:

@@ -41,7 +41,7 @@ _RELATIONSHIPS: Final = {
 """The names that lead from the part to the whole, each with its inverses."""
 _DIRECTIONS: Final = {
     **{name: (name, False) for name in _RELATIONSHIPS},
-    **{each: (name, True) for name, inverses in _RELATIONSHIPS.items() for each in inverses},
+    **{inverse: (name, True) for name, inverses in _RELATIONSHIPS.items() for inverse in inverses},
     **dict.fromkeys(["isLocatedIn", "locatedIn"], ("hasLocation", False)),
 }
 
@@ -100,5 +100,5 @@ def twin_prefix(namespace: str) -> str:
 
 def _word(namespace: str) -> str:
     words = re.findall(r"[A-Za-z][A-Za-z0-9_]*", namespace.removeprefix(RELATIVE))
-    telling = [each for each in words if not re.fullmatch(r"com|org|net|edu|ttl|v\d+", each)]
+    telling = [word for word in words if not re.fullmatch(r"com|org|net|edu|ttl|v\d+", word)]
     return telling[-1][:20] if telling else "x"

@@ -64,12 +64,15 @@ class _Search:
         periods: Mapping[str, Sequence[SeriesBinding]],
         removed: frozenset[str] | None,
     ) -> None:
-        self._session, self._reads, self._twin, self._periods = session, reads, twin, periods
+        self._session = session
+        self._reads = reads
+        self._twin = twin
+        self._periods = periods
         self._is_erasure = removed is None
         self._copies: list[tuple[Twin, PrivateSeries]] = []
         self.unread: list[str] = []
         self.staying: dict[SeriesBinding, set[str]] = {}
-        for period in (it for each in periods.values() for it in each):
+        for period in (binding for each in periods.values() for binding in each):
             if removed is None:
                 self.staying[period] = set()
             elif gone := unshared(period, removed)[1]:
@@ -81,11 +84,15 @@ class _Search:
     async def run(self) -> None:
         every = await logs(self._reads)
         has_facts = not self.staying.keys().isdisjoint(self._periods.get(SERIES, ()))
-        for log, series in ((it, each) for it in every for each in it.private_series):
+        for log, series in (
+            (twin, private_series) for twin in every for private_series in twin.private_series
+        ):
             if has_facts or may_have_readings(log.id, series.name, self._twin.id):
                 await self._search(log, series)
         if has_facts or has_key(self._twin.id):  # a private sample's writer is among its readers
-            members = named_holders({it for each in self.staying for it in each.readers})
+            members = named_holders(
+                {reader for binding in self.staying for reader in binding.readers}
+            )
             hidden = await members_with_hidden_logs(self._session, self._reads, members, every)
             self.unread += [LOG_PREFIX + each for each in hidden]
 
@@ -106,7 +113,9 @@ class _Search:
         }
 
     def _all_losers(self, series: PrivateSeries) -> set[str]:
-        return {it for a, b in product(series.bindings, self.staying) for it in self._losers(a, b)}
+        return {
+            loser for a, b in product(series.bindings, self.staying) for loser in self._losers(a, b)
+        }
 
     async def _search(self, log: Twin, series: PrivateSeries) -> None:
         if not self._all_losers(series):
@@ -124,14 +133,18 @@ class _Search:
     def _periods_of(self, event: Event) -> set[SeriesBinding]:
         """Returns the twin's periods that have readings or facts of an event."""
         twin_ids, readings, _ = sensed(event)
-        own = [each[:2] for each in readings] if self._twin.id in twin_ids else []
+        own = [reading[:2] for reading in readings] if self._twin.id in twin_ids else []
         if any(it == self._twin.id for it, _ in facts_of(event, with_properties=True)):
             own.append((SERIES, event.time_us))
-        return {it for name, time_us in own for it in _at(time_us, self._periods.get(name, ()))}
+        return {
+            binding
+            for name, time_us in own
+            for binding in _at(time_us, self._periods.get(name, ()))
+        }
 
     def _command(self, log: Twin, series: PrivateSeries) -> str:
         losers = self._all_losers(series)
-        live = ({*each.present_readers} for each in series.bindings if not each.erased)
+        live = ({*binding.present_readers} for binding in series.bindings if not binding.erased)
         if all(log.owner in named_holders(each - losers) for each in live):
             readers = sorted(losers)
             return Step.UNSHARE_CONTENT.inline(
@@ -142,7 +155,7 @@ class _Search:
     def conclude(self) -> None:
         member = self._session.identity.member if self._session.identity else ""
         subject = f"these samples of {self._twin.name}"
-        if own := [self._command(*each) for each in self._copies if each[0].owner == member]:
+        if own := [self._command(*copy) for copy in self._copies if copy[0].owner == member]:
             detail = f"your member's EPCIS events have {subject} too, and would keep them"
             step = f"First run {' and '.join(own)}. That reaches all events of the series"
             step += ", also those of other twins." + _KEEP_A_COPY * self._is_erasure
@@ -161,4 +174,4 @@ class _Search:
 
 
 def _at(time_us: int, periods: Sequence[SeriesBinding]) -> list[SeriesBinding]:
-    return [each for each in periods if each.from_us <= time_us < each.reach_us]
+    return [period for period in periods if period.from_us <= time_us < period.reach_us]

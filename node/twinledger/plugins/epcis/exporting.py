@@ -68,7 +68,9 @@ class _Document:
     """One export. An event that several members have logged is written once."""
 
     def __init__(self, export: DocumentExport, stream: TextIO) -> None:
-        self._export, self._output, self._stream = export, export.output, stream
+        self._export = export
+        self._output = export.output
+        self._stream = stream
         self._source = export.output.source
         self._written: set[tuple[str, bool]] = set()
         self._named: set[str] = set()
@@ -81,7 +83,8 @@ class _Document:
         self._logs: list[Twin] = []
 
     async def write(self) -> None:
-        output, created = self._output, Timestamp(self._source.block_time_us).isoformat()
+        output = self._output
+        created = Timestamp(self._source.block_time_us).isoformat()
         head = {"@context": [CONTEXT, _NAMESPACE], "type": "EPCISDocument", "schemaVersion": "2.0"}
         self._stream.write(json.dumps(head | {"creationDate": created})[:-1])
         self._stream.write(', "epcisBody": {"eventList": [')
@@ -105,9 +108,11 @@ class _Document:
         self._stream.write(f"\n]}}, {json.dumps(tail)[1:]}\n")
 
     async def _count_unread(self) -> None:
-        session, reads, left_out = self._export.session, self._export.reads, self._output.left_out
+        session = self._export.session
+        reads = self._export.reads
+        left_out = self._output.left_out
         state = await reads.consortium(None, allow_uncertified=False)
-        members = (each.name for each in state.consortium.members)
+        members = (member.name for member in state.consortium.members)
         hidden = await members_with_hidden_logs(session, reads, members, self._logs)
         lacking = self._reader.lacking
         left_out[EpcisOmission.HIDDEN_LOGS] += len(hidden)
@@ -116,7 +121,8 @@ class _Document:
         left_out[Omission.PRUNED_SAMPLES] += lacking["pruned"]
 
     async def _pages(self, prefix: str) -> AsyncIterator[list[str]]:
-        request, page = twin_requests.listing(prefix, "", "", only_active=False, after=""), []
+        request = twin_requests.listing(prefix, "", "", only_active=False, after="")
+        page = []
         async with aclosing(self._export.reads.summaries(request)) as summaries:
             async for summary in summaries:
                 page.append(summary.id)
@@ -168,7 +174,9 @@ class _Document:
             self._output.left_out[EpcisOmission.FALSE_LOGS] += 1
             return
         for series in series_of(twin):
-            is_private = any(each.name == series for each in twin.private_series)
+            is_private = any(
+                private_series.name == series for private_series in twin.private_series
+            )
             async for event in self._reader.events(twin, series):
                 if is_private and await self._has_erased_reading(event):
                     self._output.left_out[EpcisOmission.ERASED_READINGS] += 1
@@ -181,7 +189,7 @@ class _Document:
 
     async def _has_erased_reading(self, event: Event) -> bool:
         twin_ids, readings, _ = sensed(event)
-        samples = [each[:2] for each in readings]
+        samples = [reading[:2] for reading in readings]
         for twin_id in twin_ids:
             if twin_id not in self._private:
                 self._private[twin_id] = ()

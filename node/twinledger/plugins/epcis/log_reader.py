@@ -35,12 +35,12 @@ async def logs(reads: Reads, member: str = "") -> list[Twin]:
     """Returns the twins that are named as the logs of their owners: a member's, or all."""
     request = twin_requests.listing(LOG_PREFIX + member, member, "", only_active=False, after="")
     async with aclosing(reads.summaries(request)) as summaries:
-        twin_ids = {each.id async for each in summaries}
+        twin_ids = {summary.id async for summary in summaries}
     twins = []
     for twin_id in sorted(twin_ids | {LOG_PREFIX + member} if member else twin_ids):
         with suppress_codes(Code.TWIN_NOT_FOUND):  # no list is proven to be complete
             twins.append(await reads.complete_twin(twin_id))
-    return [each for each in twins if is_log_of(each.id, each.owner)]
+    return [twin for twin in twins if is_log_of(twin.id, twin.owner)]
 
 
 async def members_with_hidden_logs(
@@ -49,7 +49,7 @@ async def members_with_hidden_logs(
     """Returns those of some other members that have none of the `seen` logs, and may hide one."""
     if session.identity is None:
         return []
-    others = sorted({*members} - {session.identity.member, *(each.owner for each in seen)})
+    others = sorted({*members} - {session.identity.member, *(twin.owner for twin in seen)})
     if others and (await identity_record(reads, session.identity.name)).role in READ_ALL:
         return []
     return others
@@ -60,25 +60,31 @@ def is_genuine(log: Twin) -> bool:
 
     No import adds to a log that another member has written, so the last write tells.
     """
-    writers = {member_of(each.origin.authors[0]) for each in log.series if each.origin.authors}
+    writers = {
+        member_of(series.origin.authors[0]) for series in log.series if series.origin.authors
+    }
     return is_log_of(log.id, log.owner) and writers <= {log.owner}
 
 
 def series_of(log: Twin) -> list[str]:
     """Returns the series that hold a log's events."""
-    names = {each.name for each in log.series} | {each.name for each in log.private_series}
+    names = {series.name for series in log.series} | {series.name for series in log.private_series}
     return sorted(filter(is_log_series, names))
 
 
 def live_bindings(series: PrivateSeries, time_us: int) -> list[SeriesBinding]:
     """Returns the periods of a private series that contain a time, and are not erased."""
-    return [it for it in series.bindings if not it.erased and it.from_us <= time_us < it.to_us]
+    return [
+        binding
+        for binding in series.bindings
+        if not binding.erased and binding.from_us <= time_us < binding.to_us
+    ]
 
 
 def erased_series(private: Iterable[PrivateSeries], samples: Sequence[tuple[str, int]]) -> str:
     """Returns the name of a series that was erased at one of some series and times; or ""."""
     for series in private:
-        if any(each.erased for each in series.bindings) and any(
+        if any(binding.erased for binding in series.bindings) and any(
             name == series.name and not live_bindings(series, time_us) for name, time_us in samples
         ):
             return series.name
@@ -108,7 +114,9 @@ class LogReader:
         self, reader: SeriesReader, log: Twin, from_us: int, to_us: int
     ) -> AsyncIterator[Samples]:
         """Yields the samples of whole hours, halving the range until they are few."""
-        hours, samples, count = (to_us - from_us) // HOUR_US, None, 0
+        hours = (to_us - from_us) // HOUR_US
+        samples = None
+        count = 0
         try:
             with redirected(lambda _: None):
                 count = (await reader.totals(from_us, to_us, None)).count
@@ -125,7 +133,7 @@ class LogReader:
                 return
         if samples is not None:
             gone = ("erased", "expired")
-            self.lacking.update("erased" if it.kind in gone else "hidden" for it in samples.gaps)
+            self.lacking.update("erased" if gap.kind in gone else "hidden" for gap in samples.gaps)
             yield samples
             return
         middle_us = from_us + hours // 2 * HOUR_US

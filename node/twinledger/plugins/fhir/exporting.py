@@ -52,8 +52,11 @@ async def write_fhir(export: DocumentExport) -> None:
     if export.suffix not in _SUFFIXES:
         detail = "end the name in .json for a FHIR bundle, or in .ndjson for a resource a line"
         raise LedgerError(Code.BAD_REQUEST, detail)
-    output, is_bundle, count = export.output, export.suffix == ".json", 0
-    holders, sources = Holders(export.session), dict[str, str]()
+    output = export.output
+    is_bundle = export.suffix == ".json"
+    count = 0
+    holders = Holders(export.session)
+    sources = dict[str, str]()
     output.has_private_samples, used = True, set[str]()
     with output.path.open("w", encoding="utf-8", newline="\n") as file:
         file.write(_BUNDLE * is_bundle)
@@ -72,37 +75,42 @@ async def write_fhir(export: DocumentExport) -> None:
 
 
 async def _twins(export: DocumentExport) -> AsyncGenerator[Twin]:
-    output, total, done = export.output, 0, 0
+    output = export.output
+    total = 0
+    done = 0
     snapshot = Snapshot(export.reads, export.past, output.source.height)
     with open_spool(output.path.parent) as spool:
         async for total in snapshot.list_twins(output.source.prefix or PREFIX, spool):
             export.progress("Listing twins", total, 0)
         async with aclosing(snapshot.twins(spool)) as twins:
-            async for each in twins:
+            async for twin in twins:
                 export.progress("Reading twins", done := done + 1, total)
-                if each and _is_imported(each.twin):
-                    yield each.twin
-                elif each and each.twin.model != KEY_LABEL:
+                if twin and _is_imported(twin.twin):
+                    yield twin.twin
+                elif twin and twin.twin.model != KEY_LABEL:
                     output.left_out[FhirOmission.OTHER_TWINS] += 1
 
 
 def _is_imported(twin: Twin) -> bool:
     """Any member can make a twin with another's name in its id, but not provide files as that."""
     member = twin.id.rsplit("-", 2)[0].removeprefix(PREFIX).partition(":")[0]
-    parts = (each for folder in (DETAILS, RESULTS) for each in parts_of(twin, folder))
-    return twin.model in LABELS.values() and all(each.provider == member for each in parts)
+    parts = (content for folder in (DETAILS, RESULTS) for content in parts_of(twin, folder))
+    return twin.model in LABELS.values() and all(content.provider == member for content in parts)
 
 
 def _count(dossier: Dossier, output: Output) -> None:
-    present, left_out = [*dossier.present()], output.left_out
+    present = [*dossier.present()]
+    left_out = output.left_out
     output.counts["twins"] += bool(present)
-    output.counts["samples"] += sum(bool(it.measure) for each in present for it in each.results)
+    output.counts["samples"] += sum(
+        bool(result.measure) for resource in present for result in resource.results
+    )
     left_out[FhirOmission.RESOURCE_READERS] += bool(present)
     left_out.update(FhirOmission[f"OTHERS_{each.upper()}"] for each in dossier.unreadable)
     left_out[FhirOmission.ERASED_RESOURCES] += dossier.is_erased
     left_out[Omission.PARTIAL_TWINS] += bool(dossier.twin and dossier.twin.partial)
-    versions = (it for each in dossier.versions.values() for it in each[:-1])
-    left_out[FhirOmission.EARLIER_VERSIONS] += sum(bool(each.resource) for each in versions)
+    versions = (version for each in dossier.versions.values() for version in each[:-1])
+    left_out[FhirOmission.EARLIER_VERSIONS] += sum(bool(version.resource) for version in versions)
 
 
 def _require_distinct(dossier: Dossier, sources: dict[str, str]) -> None:
@@ -119,10 +127,10 @@ def _require_distinct(dossier: Dossier, sources: dict[str, str]) -> None:
 def _full_urls(dossier: Dossier, used: set[str]) -> dict[str, str]:
     """Returns the `fullUrl` of each resource's JSON, unless another bundle had the same one."""
     urls = {}
-    for each in dossier.present():
-        if each.full_url not in used:
-            used.add(each.full_url)
-            urls[each.json] = each.full_url
+    for resource in dossier.present():
+        if resource.full_url not in used:
+            used.add(resource.full_url)
+            urls[resource.json] = resource.full_url
     return urls
 
 
@@ -136,25 +144,27 @@ def _entries(dossier: Dossier, urls: Mapping[str, str]) -> Iterator[tuple[str, s
     if own is None:
         yield from ((urls.get(each.json, ""), each.json) for each in resources)
         return
-    content, url = own.content, urls.get(own.json, "")
+    content = own.content
+    url = urls.get(own.json, "")
     if not url and "id" not in content and re.fullmatch(r"\w+/[^/]+", own.name):
         content["id"] = own.name.partition("/")[2]  # it was in the fullUrl
-    exported, link = Resource.of(content, url), _link(content)
+    exported = Resource.of(content, url)
+    link = _link(content)
     yield url, exported.json
-    for each in (it for it in resources if it is not own):
-        subject = each.subject
+    for resource in (it for it in resources if it is not own):
+        subject = resource.subject
         if (
             link
             and subject
             and not subject.name
             and {*subject.aliases}.isdisjoint(exported.aliases)
         ):
-            observation = each.content
+            observation = resource.content
             observation["subject"].pop("reference", None)
             observation["subject"] |= link
-            yield urls.get(each.json, ""), json_text(observation)
+            yield urls.get(resource.json, ""), json_text(observation)
         else:
-            yield urls.get(each.json, ""), each.json
+            yield urls.get(resource.json, ""), resource.json
 
 
 def _link(content: dict[str, Any]) -> dict[str, Any]:

@@ -87,7 +87,8 @@ class AzureGraph:
         keys = item if isinstance(item, dict) else {}
         if "$targetId" in keys or "$relationshipName" in keys:
             return self._json_relationship(position, keys)
-        twin, metadata = keys.get("$dtId"), keys.get("$metadata")
+        twin = keys.get("$dtId")
+        metadata = keys.get("$metadata")
         if not isinstance(twin, str):
             return [Refusal(position, "a twin has no text as $dtId", _shown(item))]
         model = metadata.get("$model") if isinstance(metadata, dict) else metadata
@@ -97,7 +98,8 @@ class AzureGraph:
 
     def _json_relationship(self, position: Position, keys: dict[str, Any]) -> list[Record]:
         source = keys.get("$sourceId", keys.get("$dtId"))  # import jobs have the second
-        name, target = keys.get("$relationshipName"), keys.get("$targetId")
+        name = keys.get("$relationshipName")
+        target = keys.get("$targetId")
         if not (isinstance(source, str) and isinstance(name, str) and isinstance(target, str)):
             cause = "a relationship has no text as its source, $relationshipName or $targetId"
             return [Refusal(position, cause, _shown(keys))]
@@ -107,7 +109,8 @@ class AzureGraph:
 
 def read_export(values: Iterable[tuple[Position, Any]]) -> Iterator[Record]:
     """Yields the records of a graph that Azure Digital Twins Explorer exported."""
-    graph, numbers = AzureGraph(), count(1)
+    graph = AzureGraph()
+    numbers = count(1)
     for start, export in values:
         position = Position(start.file)
         parts = export.get(GRAPH) if isinstance(export, dict) else None
@@ -126,7 +129,8 @@ def read_export(values: Iterable[tuple[Position, Any]]) -> Iterator[Record]:
 
 def read_items(items: Iterable[tuple[Position, Any]]) -> Iterator[Record]:
     """Yields the records of the lines of an import job, or of any twins and relationships."""
-    graph, section = AzureGraph(), None
+    graph = AzureGraph()
+    section = None
     for position, item in items:
         keys = item if isinstance(item, dict) else {}
         if "$dtId" in keys:

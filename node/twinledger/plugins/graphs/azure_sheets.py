@@ -57,7 +57,7 @@ def read_sheet(rows: Rows, name: str) -> Iterator[Record] | None:
     for number, cells in islice(rows, _HEADER_ROWS_MAX):
         titles = ["".join(filter(str.isalnum, str(cell).lower())) for cell in cells]
         if _TITLES[0] in titles and _TITLES[1] in titles:
-            if twice := [each for each in _TITLES if titles.count(each) > 1]:
+            if twice := [title for title in _TITLES if titles.count(title) > 1]:
                 detail = f"{Position(name, number)}: two columns are called {excerpt(twice[0])}"
                 raise LedgerError(Code.FILE_UNREADABLE, detail)
             return _Sheet(name, titles).records(rows)
@@ -69,17 +69,19 @@ class _Sheet:
 
     def __init__(self, name: str, titles: Sequence[str]) -> None:
         self._name = name
-        self._columns = {titles.index(each): each for each in _TITLES if each in titles}
+        self._columns = {titles.index(title): title for title in _TITLES if title in titles}
         self._graph = AzureGraph()
         self._twins: dict[str, tuple[str, str]] = {}
 
     def records(self, rows: Rows) -> Iterator[Record]:
         for number, cells in rows:
             position = Position(self._name, number)
-            known = {self._columns[at]: it for at, it in enumerate(cells) if at in self._columns}
-            others = sum(it != "" for at, it in enumerate(cells) if at not in self._columns)
+            known = {
+                self._columns[at]: cell for at, cell in enumerate(cells) if at in self._columns
+            }
+            others = sum(cell != "" for at, cell in enumerate(cells) if at not in self._columns)
             self._graph.losses["cells in columns that Explorer's format does not have"] += others
-            if any(each != "" for each in cells):
+            if any(cell != "" for cell in cells):
                 yield Tally(Item.ROWS, Fate.READ)
                 yield from counted_row(self._row(position, known, cells))
         yield from loss_records(self._graph.losses)

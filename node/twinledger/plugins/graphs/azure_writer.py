@@ -117,7 +117,7 @@ class AzureWriter(Writer):
     def _entry(self, twin: ExportedTwin, left_out: Counter[Reason]) -> dict[str, Any]:
         if twin.model not in self._components:
             parts = all_parts(twin.model, self._models)
-            self._components[twin.model] = [it.path for it in parts if it.kind == "component"]
+            self._components[twin.model] = [part.path for part in parts if part.kind == "component"]
         entry: dict[str, Any] = {"$dtId": twin.id, "$metadata": {"$model": twin.model}}
         # Azure requires every component, even one without values.
         entry |= {name: {"$metadata": {}} for name in self._components[twin.model]}

@@ -56,8 +56,10 @@ def _thing(position: Position, thing: Any, losses: Counter[str]) -> list[Record]
 
 
 def _twin(position: Position, thing: dict[str, Any], losses: Counter[str]) -> list[Record]:
-    twin, definition = thing["thingId"], thing.get("definition")
-    reported, desired = Properties(position, twin, losses), Properties(position, twin, losses)
+    twin = thing["thingId"]
+    definition = thing.get("definition")
+    reported = Properties(position, twin, losses)
+    desired = Properties(position, twin, losses)
     model = str(definition) if is_label(definition) else ""
     if definition and not model:
         reported.put(("definition",), definition)

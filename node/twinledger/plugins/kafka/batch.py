@@ -69,7 +69,9 @@ class Batch:
     """
 
     def __init__(self, positions: Positions, mapper: Mapper) -> None:
-        self.positions, self._mapper, self._moves_max = positions, mapper, positions.moves_max
+        self.positions = positions
+        self._mapper = mapper
+        self._moves_max = positions.moves_max
         self.rows = defaultdict[Privacy | None, list[Row]](list)
         self.faults = list[tuple[str, LedgerError]]()
         self.faulty = set[tuple[str, str]]()
@@ -84,7 +86,7 @@ class Batch:
     @property
     def partitions(self) -> list[Partition]:
         """Those that it advances."""
-        return [each.partition for each in self._stretches.values()]
+        return [stretch.partition for stretch in self._stretches.values()]
 
     @property
     def is_full(self) -> bool:
@@ -108,7 +110,8 @@ class Batch:
 
     def add(self, record: Message, letter: Letter | None = None) -> None:
         """Takes a partition's next record. That of a letter stands for the message within."""
-        offset, first_id = record.offset, len(self._entries)
+        offset = record.offset
+        first_id = len(self._entries)
         stretch = self._stretches.get(record[:2])
         if stretch and stretch.end == offset:
             stretch.end += 1
@@ -172,7 +175,8 @@ class Batch:
 
     def toggle(self, rows: Iterable[Row]) -> dict[Partition, Position]:
         """Marks rows as settled, or takes that back. Returns their partitions' positions."""
-        changed, entries = set(), self._entries
+        changed = set()
+        entries = self._entries
         for row in rows:
             stretch, offset, first_id, items, _, _ = entries[row.id]
             whole = (1 << len(items)) - 1
@@ -188,7 +192,7 @@ class Batch:
     def letters(self) -> dict[Partition, list[Letter]]:
         """Returns the messages to set aside, once all rows have been tried."""
         letters = defaultdict[Partition, list[Letter]](list)
-        for first_id in sorted({self._entries[each].first_id for each in self._errors}):
+        for first_id in sorted({self._entries[error].first_id for error in self._errors}):
             entry = self._entries[first_id]
             letters[entry.stretch.partition].append(Letter(self._note(entry), entry.message))
             self.counts["recorded"] -= 1
@@ -199,10 +203,11 @@ class Batch:
 
     def final_positions(self) -> dict[Partition, Position]:
         """Returns the positions after all its messages."""
-        return {each.partition: _position(each, {}) for each in self._stretches.values()}
+        return {stretch.partition: _position(stretch, {}) for stretch in self._stretches.values()}
 
     def _note(self, entry: _Entry) -> Note:
-        message, reasons = entry.message, dict[Reason, None]()
+        message = entry.message
+        reasons = dict[Reason, None]()
         settled = {*entry.earlier.settled} if entry.earlier else set()
         times = defaultdict[tuple[str, str] | None, list[int]](list)
         keep_days = defaultdict[tuple[str, str] | None, int](int)
@@ -231,7 +236,9 @@ class Batch:
             partition=message.partition,
             offset=message.offset,
             time_ms=message.time_ms,
-            reasons=sorted(reasons, key=lambda it: it.code != _UNCERTAIN.code)[:REASONS_MAX],
+            reasons=sorted(reasons, key=lambda reason: reason.code != _UNCERTAIN.code)[
+                :REASONS_MAX
+            ],
             settled=settled,
             spans=spans[:_SERIES_NOTED_MAX],
             has_all_spans=None not in times and len(spans) <= _SERIES_NOTED_MAX,
@@ -243,7 +250,8 @@ class Batch:
 
 def _private_and_public(routes: list[Route], earlier: Note | None) -> tuple[set[str], set[str]]:
     """Returns those two fields of a note. Later mappings take no protection away."""
-    private_names, public_paths = set[str](), set[str]()
+    private_names = set[str]()
+    public_paths = set[str]()
     for route in routes:
         if route.privacy:
             private_names.add(route.name)

@@ -62,7 +62,7 @@ class End(NamedTuple):
 
 
 def _error_of(error: KafkaError, subject: str = "") -> LedgerError:
-    is_refusal = any(each in error.name() for each in _REFUSALS)
+    is_refusal = any(refusal in error.name() for refusal in _REFUSALS)
     is_refusal |= "SSL alert number" in error.str()  # TLS 1.3 refuses a client after the handshake
     code = Code.KAFKA_REFUSED if is_refusal else Code.KAFKA_UNAVAILABLE
     return LedgerError(code, f"{subject}: {error.str()}" if subject else error.str())
@@ -102,7 +102,8 @@ class Cluster:
 
     def __init__(self, settings: Settings) -> None:
         """Reads the certificates and the password, or raises CONFIG_INVALID."""
-        self.settings, self._options = settings, _configuration(settings.cluster)
+        self.settings = settings
+        self._options = _configuration(settings.cluster)
         errors = self._errors = deque[KafkaError](maxlen=16)
         self._admin = self._client(AdminClient, {"error_cb": errors.append})
         self._producer: Any = None
@@ -146,7 +147,8 @@ class Cluster:
 
     async def topics(self, names: Iterable[str]) -> dict[str, Topic]:
         """Returns those of some topics that exist."""
-        wanted, topics = TopicCollection(sorted({*names})), {}
+        wanted = TopicCollection(sorted({*names}))
+        topics = {}
         futures = self._admin.describe_topics(wanted, request_timeout=_TIMEOUT_SECONDS)
         for name, future in futures.items():
             if answer := await self._answer(future, name, KafkaError.UNKNOWN_TOPIC_OR_PART):
@@ -178,7 +180,7 @@ class Cluster:
             # The admin client's call for this crashes while the group has no coordinator.
             with closing(self.consumer({})) as consumer:
                 return consumer.committed(
-                    [TopicPartition(*it) for it in partitions], _TIMEOUT_SECONDS
+                    [TopicPartition(*partition) for partition in partitions], _TIMEOUT_SECONDS
                 )
 
         for attempts_left in reversed(range(_COORDINATOR_ATTEMPTS)):
@@ -189,13 +191,15 @@ class Cluster:
                 if not (attempts_left and "COORDINATOR" in error.args[0].name()):
                     raise _error_of(error.args[0], f"group {self.settings.group}") from None
             await asyncio.sleep(_TIMEOUT_SECONDS / _COORDINATOR_ATTEMPTS)
-        return {Partition(each.topic, each.partition): each.metadata or "" for each in offsets}
+        return {
+            Partition(offset.topic, offset.partition): offset.metadata or "" for offset in offsets
+        }
 
     async def members(self) -> list[str]:
         """Returns the client ids in the group. Only a member asks, as it needs a coordinator."""
         group = self.settings.group
         futures = self._admin.describe_consumer_groups([group], request_timeout=_TIMEOUT_SECONDS)
-        return [it.client_id for it in (await self._answer(futures[group], group)).members]
+        return [member.client_id for member in (await self._answer(futures[group], group)).members]
 
     async def create(self, topic: str, options: dict[str, str], *, is_trial: bool) -> None:
         """Creates a topic with one partition, unless it exists."""
@@ -222,7 +226,9 @@ class Cluster:
         if self._producer is None:
             options = {"enable.idempotence": True, "message.timeout.ms": 30_000}
             self._producer = self._client(Producer, options | {"queue.buffering.max.messages": 0})
-        results, count, topic = list[KafkaError | None](), 0, ""
+        results = list[KafkaError | None]()
+        count = 0
+        topic = ""
         try:
             for topic, partition, _, _, key, value, headers, *_ in messages:
                 self._producer.produce(
@@ -265,8 +271,11 @@ class Reader:
                 "fetch.queue.backoff.ms": 20,
             }
         )
-        self._consumer.assign([TopicPartition(*it, offset) for it, offset in offsets.items()])
-        self._taken, self._salts = deque[Any](), cluster.salts
+        self._consumer.assign(
+            [TopicPartition(*partition, offset) for partition, offset in offsets.items()]
+        )
+        self._taken = deque[Any]()
+        self._salts = cluster.salts
 
     def take(self) -> Message | End | None:
         """Returns what has arrived next, or raises `Outdated` if the log lacks the next offset."""
@@ -361,8 +370,10 @@ class Member:
         self._polling = asyncio.create_task(self._poll())
 
     def _assigned(self, consumer: Any, partitions: list[Any]) -> None:
-        self.partitions = frozenset(Partition(each.topic, each.partition) for each in partitions)
-        consumer.assign([TopicPartition(*each, OFFSET_END) for each in self.partitions])
+        self.partitions = frozenset(
+            Partition(partition.topic, partition.partition) for partition in partitions
+        )
+        consumer.assign([TopicPartition(*partition, OFFSET_END) for partition in self.partitions])
         consumer.pause(partitions)
 
     def _revoked(self, _consumer: Any, _partitions: list[Any]) -> None:
@@ -386,9 +397,9 @@ class Member:
         topics = {
             topic
             for topic, (mark, digest) in self._marks.items()
-            if any(mark in each and mark + digest not in each for each in members)
+            if any(mark in member and mark + digest not in member for member in members)
         }
-        return {each for each in partitions if each.topic in topics}
+        return {partition for partition in partitions if partition.topic in topics}
 
     def check(self) -> None:
         """Raises the error that has ended its membership, if there is one."""
@@ -398,9 +409,9 @@ class Member:
     def publish(self, offsets: Mapping[Partition, int], remark: str) -> None:
         """Commits offsets for tools that show lag, and does not wait for the outcome."""
         own = [
-            TopicPartition(*it, offsets[it], remark)
-            for it in self.partitions or ()
-            if it in offsets
+            TopicPartition(*partition, offsets[partition], remark)
+            for partition in self.partitions or ()
+            if partition in offsets
         ]
         if own:
             self._consumer.commit(offsets=own, asynchronous=True)

@@ -55,8 +55,11 @@ class Delivery(RowCourier):
         super().__init__(
             problems, options.one_by_one, self._is_bare, declared_paths(options.public)
         )
-        self._ledger, self._writer = ledger, writer_of(ledger)
-        self._options, self._letters, self._counts = options, letters, counts
+        self._ledger = ledger
+        self._writer = writer_of(ledger)
+        self._options = options
+        self._letters = letters
+        self._counts = counts
         self._private = set[Series]()
         """Series that the ledger has as private. None becomes public again."""
         self._courier = cache(
@@ -89,7 +92,8 @@ class Delivery(RowCourier):
             await self._finish()
 
     async def _finish(self) -> None:
-        positions, moves = self._batch.positions, self._batch.final_positions()
+        positions = self._batch.positions
+        moves = self._batch.final_positions()
         if met := bool(self._private) or positions.has_met_private:
             moves = {it: replace(new, has_met_private=True) for it, new in moves.items()}
         for partition, letters in self._batch.letters().items():
@@ -110,13 +114,16 @@ class Delivery(RowCourier):
         if not rows:
             return rows
         private = dict.fromkeys(self._private, STAYS_PRIVATE)
-        private |= {row[1:3]: it for it, own in by_readers.items() if it for row in own}
+        private |= {
+            row[1:3]: privacy for privacy, own in by_readers.items() if privacy for row in own
+        }
         for row in rows:
             by_readers[private.get(row[1:3]) if row.kind == Kind.SAMPLE else None].append(row)
         return await self._intended(by_readers.pop(None, []), private)
 
     async def _send_private(self, privacy: Privacy, rows: list[Row]) -> None:
-        courier, series = self._courier(privacy), {row[1:3] for row in rows}
+        courier = self._courier(privacy)
+        series = {row[1:3] for row in rows}
         courier.left()
         courier.refused.clear()
         await courier.read_terms(by_twin(series))

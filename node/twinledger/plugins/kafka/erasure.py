@@ -29,7 +29,8 @@ class Eraser:
     """Follows the topic, and reads it again only when more of its series is gone."""
 
     def __init__(self, cluster: Cluster, ledger: Ledger) -> None:
-        self._cluster, self._letters = cluster, Letters(cluster)
+        self._cluster = cluster
+        self._letters = Letters(cluster)
         self._session = writer_of(ledger).session
         self._terms = KnownTerms(self._session, None)
         self._latest: dict[tuple[str, str, int], int] = {}
@@ -50,7 +51,7 @@ class Eraser:
         async with aclosing(self._letters.read(new)) as letters:
             async for record, (note, _) in letters:
                 if note.has_copy:
-                    self._latest |= {it[:3]: record.offset for it in note.spans}
+                    self._latest |= {span[:3]: record.offset for span in note.spans}
                 if note.erased:
                     self._note_replacement(record.time_ms)
         await self._drop_retried(positions, log)
@@ -60,14 +61,17 @@ class Eraser:
         strict = positions.has_met_private and not self._cluster.settings.rejected.copy_all
         offsets = new if is_known and strict == self._needs_all_spans else log
         count = await self._replace(offsets, gone, needs_all_spans=strict) if gone or strict else 0
-        self._gone, self._end, self._needs_all_spans = gone, log.stop, strict
+        self._gone = gone
+        self._end = log.stop
+        self._needs_all_spans = strict
         return count
 
     async def _read_gone(self) -> _Gone:
         """A series that is not private yet expires as its mapping says."""
         if series := {each[:2] for each in self._latest}:
             await self._terms.refresh(by_twin(series))
-        periods, gone = gone_periods(self._terms, series), {}
+        periods = gone_periods(self._terms, series)
+        gone = {}
         for twin_id, name, keep_days in self._latest:
             if own := periods.get((twin_id, name)):
                 gone[twin_id, name, keep_days] = own
@@ -81,7 +85,8 @@ class Eraser:
         self._replaced_ms = min(times_ms), max(times_ms)
 
     async def _drop_retried(self, positions: Positions, log: range) -> None:
-        own, start = self._letters.partition, max(self._retried, log.start)
+        own = self._letters.partition
+        start = max(self._retried, log.start)
         if not ((position := positions.of.get(own)) and start < position.offset <= log.stop):
             return
         topic = (await self._cluster.topics([own.topic])).get(own.topic)
@@ -149,9 +154,12 @@ def _strip(note: Note, offset: int, gone: _Gone) -> None:
     may_have_more = len(note.reasons) == REASONS_MAX and len(wholly) < len(note.spans)
     erased = _erased(note, gone)
     note.settled |= {source_of(each) for each in note.settled if each.startswith(erased)}
-    note.erased, note.has_copy, note.spans = True, False, []
-    note.reasons = [each for each in note.reasons if each[:2] not in wholly]
+    note.erased = True
+    note.has_copy = False
+    note.spans = []
+    note.reasons = [reason for reason in note.reasons if reason[:2] not in wholly]
     if note.reasons or may_have_more:
         note.stands_for = offset
     else:
-        note.settled, note.time_ms = set(), 0
+        note.settled = set()
+        note.time_ms = 0

@@ -58,7 +58,9 @@ class Status:
 
 async def read_status(cluster: Cluster, ledger: Ledger) -> Status:
     """Returns the status, whether or not a connector runs."""
-    settings, letters, problems = cluster.settings, Letters(cluster), Problems(lambda _: None)
+    settings = cluster.settings
+    letters = Letters(cluster)
+    problems = Problems(lambda _: None)
     partitions = await partitions_of(cluster, settings.topics)
     for topic in sorted({*settings.topics} - {each.topic for each in partitions}):
         problems.report(f"topic {topic}", missing_topic(topic))
@@ -103,7 +105,8 @@ async def waiting_letters(cluster: Cluster, ledger: Ledger) -> AsyncGenerator[Le
 async def _rejections(
     letters: AsyncIterator[tuple[Message, Letter, bool]],
 ) -> tuple[int, list[Rejection]]:
-    count, rejections = 0, dict[object, Rejection]()
+    count = 0
+    rejections = dict[object, Rejection]()
     async for _, (note, _), counts in letters:
         count += counts
         for reason in note.reasons if counts else ():
@@ -153,7 +156,9 @@ async def _check_topic(cluster: Cluster, topic: str) -> str:
     if not (logs := await cluster.logs(await partitions_of(cluster, [topic]))):
         raise missing_topic(topic)
     partition = max(logs, key=lambda each: len(logs[each]))
-    offsets, tried, errors = logs[partition][-_TRIED_MAX:], 0, list[LedgerError]()
+    offsets = logs[partition][-_TRIED_MAX:]
+    tried = 0
+    errors = list[LedgerError]()
     mapper = Mapper(cluster.settings, Problems(lambda _: None))
     async with aclosing(Reader(cluster, {partition: offsets.start})) as reader:
         while isinstance(message := await reader.next(), Message) and message.offset in offsets:
@@ -168,7 +173,8 @@ async def _check_topic(cluster: Cluster, topic: str) -> str:
 
 
 async def _check_letters(cluster: Cluster) -> str:
-    letters, copy_all = Letters(cluster), cluster.settings.rejected.copy_all
+    letters = Letters(cluster)
+    copy_all = cluster.settings.rejected.copy_all
     await letters.create(is_trial=True)
     if not await letters.exists():
         return "will be created for rejected messages"

@@ -101,7 +101,8 @@ class Letters:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self.partition = Partition(cluster.settings.rejected_topic, 0)
-        self._counted, self._bytes = range(0), 0
+        self._counted = range(0)
+        self._bytes = 0
         """Some offsets from the retry's position on, and their size."""
 
     async def exists(self) -> bool:
@@ -153,7 +154,8 @@ class Letters:
         """Writes a bundle and returns its name. It makes no copy that an erasure would miss."""
         copy_all = self._cluster.settings.rejected.copy_all
         can_erase = await self.compaction_ms() > 0
-        bundle, records = secrets.token_hex(8), []
+        bundle = secrets.token_hex(8)
+        records = []
         for number, (note, message) in enumerate(letters):
             note.bundle, note.previous = bundle, positions.of[source].letters
             note.owner, note.token = positions.name, positions.tokens[source]
@@ -170,18 +172,21 @@ class Letters:
 
     async def _require_room(self, positions: Positions, size: int) -> None:
         """Kafka keeps the newest bytes. Half are left for retries, erasures and other writers."""
-        topic, log = self.partition.topic, await self.log()
+        topic = self.partition.topic
+        log = await self.log()
         if (limit := _retention(await self._cluster.options_of(topic), "bytes")) < 0:
             return
-        position, present = positions.of.get(self.partition), await self._cluster.topics([topic])
+        position = positions.of.get(self.partition)
+        present = await self._cluster.topics([topic])
         start = log.start
         if position and topic in present and position.topic_id == present[topic].id:
             start = max(start, position.offset)
         if start != self._counted.start or log.stop < self._counted.stop:
-            self._counted, self._bytes = range(start, start), 0
+            self._counted = range(start, start)
+            self._bytes = 0
         new = range(self._counted.stop, log.stop)
         async with aclosing(messages_in(self._cluster, self.partition, new)) as records:
-            self._bytes += sum([_size(each) async for each in records])
+            self._bytes += sum([_size(record) async for record in records])
         self._counted = range(start, log.stop)
         if self._bytes + size > limit // 2:
             text = f"Recording waits, because {topic} has no room for more rejected messages."
@@ -221,14 +226,16 @@ class Letters:
 
         No others before `end` will ever count, if that was read before the positions.
         """
-        offsets, previous = range(start.offset, end), dict[str, str]()
+        offsets = range(start.offset, end)
+        previous = dict[str, str]()
         replacements = dict[bytes | None, Letter | None]()
         async with aclosing(self.read(range(start.offset, (await self.log()).stop))) as letters:
             async for record, letter in letters:
                 previous[letter.note.bundle] = letter.note.previous
                 if letter.note.erased:
                     replacements[record.key] = letter if letter.note.stands_for in offsets else None
-        counting, tokens = set[str](), {*positions.tokens.values()}
+        counting = set[str]()
+        tokens = {*positions.tokens.values()}
         for position in positions.of.values():
             bundle = position.letters
             while bundle in previous:

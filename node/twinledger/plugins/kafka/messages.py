@@ -69,21 +69,22 @@ class Route:
     """
 
     def __init__(self, mapping: TopicMapping, usual: Privacy | None, rank: int) -> None:
-        self.mapping, self.rank, self.absences = mapping, rank, 0
+        self.mapping = mapping
+        self.rank = rank
+        self.absences = 0
         self.name = mapping.series or mapping.property or ""
         self.kind = Kind.SAMPLE if mapping.series else Kind.PROPERTY
         self.path = f"{self.name} from {mapping.each_at or ''}:{mapping.value_at or ''}"
         self.is_bare = mapping.is_bare()
         example = Reading("any", "any", 0, 0, readers=mapping.readers, keep=mapping.keep)
         self.privacy = privacy_of(example, usual)
-        self._twin, self._name = PART.split(mapping.twin), PART.split(self.name)
+        self._twin = PART.split(mapping.twin)
+        self._name = PART.split(self.name)
         parts = [it.partition(".") for it in (*self._twin[1::2], *self._name[1::2])]
         self.fields = [path for kind, _, path in parts if kind == "field"]
-        self.value_at, self.time_at, self.unit = (
-            mapping.value_at,
-            mapping.time_at,
-            mapping.unit or "",
-        )
+        self.value_at = mapping.value_at
+        self.time_at = mapping.time_at
+        self.unit = mapping.unit or ""
         self.unit_ns = UNITS_NS[mapping.time_unit] if mapping.time_unit else 0
         self.is_flat = bool(mapping.series and mapping.value_at) and not (
             any(
@@ -126,16 +127,17 @@ class Mapper:
     """
 
     def __init__(self, settings: Settings, problems: Problems) -> None:
-        self._problems, self._clocks = problems, Clocks()
+        self._problems = problems
+        self._clocks = Clocks()
         self._positions = settings.ledger.positions
         usual = Privacy.of(settings.recording.readers, settings.recording.keep)
         self.routes: dict[str, list[Route]] = {}
         ranks = Counter[object]()
-        for each in settings.readings:
-            templates = each.topic, each.twin, each.series, each.property
-            alike = *templates, each.each_at, each.value_at
-            route = Route(each, usual if usual.is_asked else None, ranks[alike])
-            self.routes.setdefault(each.topic, []).append(route)
+        for reading in settings.readings:
+            templates = reading.topic, reading.twin, reading.series, reading.property
+            alike = *templates, reading.each_at, reading.value_at
+            route = Route(reading, usual if usual.is_asked else None, ranks[alike])
+            self.routes.setdefault(reading.topic, []).append(route)
             ranks[alike] += 1
         self.digests = {it: _digest([r.mapping for r in own]) for it, own in self.routes.items()}
         self.digests[settings.rejected_topic] = _digest(settings.readings)
@@ -200,7 +202,8 @@ class Mapper:
         return stored
 
     def _any_items(self, message: Message, first_id: int) -> list[Item]:
-        items, contents = list[Item](), dict[bool, Any]()
+        items = list[Item]()
+        contents = dict[bool, Any]()
         if (payload := message.value) is None:
             return items
         for route in self.routes[message.topic]:
@@ -228,14 +231,15 @@ class Mapper:
 
     def _report_doubts(self, topic: str) -> None:
         if warnings := self._clocks.warnings:
-            for code in {each.code for each in warnings}:
+            for code in {warning.code for warning in warnings}:
                 self._problems.report(f"topic {topic}", LedgerError(code))
             warnings.clear()
 
     def _row(
         self, route: Route, series: Series, entry: Any, message: Message, number: int, row_id: int
     ) -> Row:
-        mapping, default_us = route.mapping, message.time_ms * 1000 + number
+        mapping = route.mapping
+        default_us = message.time_ms * 1000 + number
         if message.time_ms <= 0 and not mapping.time_at:
             raise unreadable("it has no timestamp, and the mapping has no time_at")
         time_us, value, unit = measurement_of(mapping, series, entry, default_us, self._clocks)
@@ -341,7 +345,16 @@ def _part(name: str, message: Message, content: Any, entry: Any) -> str:
 def _digest(mappings: Sequence[TopicMapping]) -> str:
     """Covers all that decides how many readings a message has, and in which order."""
     keys = [
-        (it.topic, it.twin, it.series, it.property, it.each_at, it.value_at, it.optional, it.text)
-        for it in mappings
+        (
+            mapping.topic,
+            mapping.twin,
+            mapping.series,
+            mapping.property,
+            mapping.each_at,
+            mapping.value_at,
+            mapping.optional,
+            mapping.text,
+        )
+        for mapping in mappings
     ]
     return hashlib.blake2b(encode([*map(list, keys)]), digest_size=6).hexdigest()

@@ -36,7 +36,11 @@ class Survey(NamedTuple):
     async def commit(self, positions: Positions) -> None:
         """Has the ledger take the positions that are new."""
         await positions.move(
-            {it: new for it, new in self.starts.items() if new != positions.of.get(it)}
+            {
+                partition: new
+                for partition, new in self.starts.items()
+                if new != positions.of.get(partition)
+            }
         )
 
 
@@ -57,7 +61,8 @@ async def survey(
     cluster: Cluster, ledger: Ledger, positions: Positions, partitions: Collection[Partition]
 ) -> Survey:
     """Finds out where each partition goes on. It changes nothing."""
-    settings, cluster_id = cluster.settings, await cluster.id()
+    settings = cluster.settings
+    cluster_id = await cluster.id()
     await _require_no_former_letters(cluster, positions)
     topics = await cluster.topics([*settings.topics, *(each.topic for each in partitions)])
     rivals = _rivals(settings, positions, topics)
@@ -102,7 +107,8 @@ async def register(
     """
     stale = await _require_no_former_letters(cluster, positions)
     await positions.move({it: replace(positions.of[it], letters_topic="") for it in stale})
-    settings, known = cluster.settings, {each.topic for each in positions.of if each.number == 0}
+    settings = cluster.settings
+    known = {each.topic for each in positions.of if each.number == 0}
     if names := {*settings.topics, settings.rejected_topic} - known:
         new = {*await partitions_of(cluster, names)} - positions.of.keys()
         result = await survey(cluster, ledger, positions, sorted(new, reverse=True))
@@ -110,13 +116,13 @@ async def register(
         is_late = settings.cluster.start == "latest"
         ends = {it: log.stop for it, log in result.logs.items() if is_late and it.topic in older}
         anchors = await _anchors_before(cluster, result.logs, ends)
-        for it, first in result.starts.items():
-            if it.topic != settings.rejected_topic:
-                result.starts[it] = replace(
-                    first.advanced({}, ends.get(it, first.offset)),
-                    anchor=anchors.get(it, ()),
+        for partition, first in result.starts.items():
+            if partition.topic != settings.rejected_topic:
+                result.starts[partition] = replace(
+                    first.advanced({}, ends.get(partition, first.offset)),
+                    anchor=anchors.get(partition, ()),
                     group=settings.group,
-                    claim=settings.claim(it.topic),
+                    claim=settings.claim(partition.topic),
                 )
         await result.commit(positions)
 
@@ -161,7 +167,9 @@ async def _require_no_former_letters(cluster: Cluster, positions: Positions) -> 
     """Returns the partitions that still name another topic of letters, which must be deleted."""
     own = "", cluster.settings.rejected_topic
     former = {
-        it: at.letters_topic for it, at in positions.of.items() if at.letters_topic not in own
+        partition: at.letters_topic
+        for partition, at in positions.of.items()
+        if at.letters_topic not in own
     }
     for topic in await cluster.topics(former.values()) if former else ():
         detail = f"rejected messages are in {topic}, where no retry or erasure would reach them"
@@ -195,11 +203,11 @@ async def _check_anchors(cluster: Cluster, result: Survey) -> None:
     leader than the anchor was.
     """
     stretches = {
-        partition: range(each.anchor[0], each.anchor[0] + 1)
+        partition: range(start.anchor[0], start.anchor[0] + 1)
         if partition.topic == cluster.settings.rejected_topic  # not all its records are anchors
-        else range(each.anchor[0], max(each.anchor[0] + 1, each.steps[-1][0]))
-        for partition, each in result.starts.items()
-        if each.anchor and each.anchor[0] in result.logs[partition]
+        else range(start.anchor[0], max(start.anchor[0] + 1, start.steps[-1][0]))
+        for partition, start in result.starts.items()
+        if start.anchor and start.anchor[0] in result.logs[partition]
     }
     for partition, message in (await _search_back(cluster, result.logs, stretches)).items():
         anchor = result.starts[partition].anchor
@@ -227,9 +235,9 @@ async def _search_back(
     while stretches:
         last |= await _last_messages(cluster, stretches)
         stretches = {
-            it: range(max(logs[it].start, at.start - 64 * len(at)), at.start)
-            for it, at in stretches.items()
-            if it not in last and at.start > logs[it].start
+            partition: range(max(logs[partition].start, at.start - 64 * len(at)), at.start)
+            for partition, at in stretches.items()
+            if partition not in last and at.start > logs[partition].start
         }
     return last
 
@@ -238,7 +246,8 @@ async def _last_messages(
     cluster: Cluster, stretches: dict[Partition, range]
 ) -> dict[Partition, Message]:
     """Returns the last message at some offsets of each partition that has one there."""
-    last, waiting = {}, dict(stretches)
+    last = {}
+    waiting = dict(stretches)
     async with aclosing(Reader(cluster, {it: at.start for it, at in waiting.items()})) as reader:
         while waiting:
             event = await reader.next()

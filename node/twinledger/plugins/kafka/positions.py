@@ -91,7 +91,8 @@ class Position:
 
     def advanced(self, masks: Mapping[int, int], end: int) -> "Position":
         """Takes the masks, by ascending offset, of all unsettled messages before `end`."""
-        steps, previous = [], ALL
+        steps = []
+        previous = ALL
         later = [each for each in self.steps if each[0] > end]
         for step in (*masks.items(), (end, self.mask_at(end)), *later):
             if step[1] != previous:
@@ -124,7 +125,7 @@ def decoded(text: str) -> tuple[Partition, Position]:
         partition = Partition(str(fields.pop("topic")), int(fields.pop("partition")))
         packed = base64.b64decode(fields.pop("runs", ""))
         runs = zlib.decompressobj().decompress(packed, _STEPS_BYTES_MAX)
-        numbers = [int(each, 16) for each in runs.split()]
+        numbers = [int(word, 16) for word in runs.split()]
         offsets = accumulate([int(fields.pop("offset")), *numbers[::2]])
         steps = tuple(zip(offsets, [*numbers[1::2], 0], strict=True))
         return partition, Position(steps=steps, anchor=tuple(fields.pop("anchor", ())), **fields)
@@ -149,7 +150,9 @@ class Positions:
     """
 
     def __init__(self, ledger: Ledger, twin: Twin) -> None:
-        self._writer, self._twin, self._roster = writer_of(ledger), twin, ""
+        self._writer = writer_of(ledger)
+        self._twin = twin
+        self._roster = ""
         self._ledger = ledger
         self.of: dict[Partition, Position] = {}
         self.tokens: dict[Partition, str] = {}
@@ -194,7 +197,7 @@ class Positions:
     @property
     def has_met_private(self) -> bool:
         """Whether the mappings alone do not tell which messages are private."""
-        return any(each.has_met_private for each in self.of.values())
+        return any(position.has_met_private for position in self.of.values())
 
     @property
     def moves_max(self) -> int:
@@ -222,9 +225,12 @@ class Positions:
             Rejected: the readings are at fault.
             Outdated: another transaction has moved one of the positions.
         """
-        tokens, roster = {each: _new_token() for each in moves}, self._roster
-        values = {tokens[each]: encoded(each, position) for each, position in moves.items()}
-        former = {self.tokens.get(each, roster) for each in moves}
+        tokens = {move: _new_token() for move in moves}
+        roster = self._roster
+        values = {
+            tokens[partition]: encoded(partition, position) for partition, position in moves.items()
+        }
+        former = {self.tokens.get(move, roster) for move in moves}
         if roster in former:
             values[roster := _new_token()] = _ROSTER
         version = self._twin.version if "" in former else None

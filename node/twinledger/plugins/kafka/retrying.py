@@ -71,9 +71,13 @@ class Retry:
     def __init__(
         self, cluster: Cluster, ledger: Ledger, problems: Problems, *, uncertain: bool
     ) -> None:
-        self._cluster, self._ledger, self._problems = cluster, ledger, problems
-        self._takes_uncertain, self._letters = uncertain, Letters(cluster)
-        self._mapper, self._originals = Mapper(cluster.settings, problems), _Originals(cluster)
+        self._cluster = cluster
+        self._ledger = ledger
+        self._problems = problems
+        self._takes_uncertain = uncertain
+        self._letters = Letters(cluster)
+        self._mapper = Mapper(cluster.settings, problems)
+        self._originals = _Originals(cluster)
         self._delivery = Delivery(
             ledger, cluster.settings.recording, self._letters, problems, Counter()
         )
@@ -108,9 +112,13 @@ class Retry:
                     await self._add(batch, record, letter)
                 else:  # a new token makes sure that it never will
                     undecided = [
-                        it for it in positions.of if positions.tokens[it] == letter.note.token
+                        partition
+                        for partition in positions.of
+                        if positions.tokens[partition] == letter.note.token
                     ]
-                    await positions.move({each: positions.of[each] for each in undecided})
+                    await positions.move(
+                        {partition: positions.of[partition] for partition in undecided}
+                    )
                 if batch.is_full:
                     batch = await self._send(batch)
         batch.reach(own, end)
@@ -158,9 +166,9 @@ class Retry:
     def _hindrance(self, note: Note) -> LedgerError | None:
         if note.topic not in self._mapper.routes:
             return LedgerError(Code.CONFIG_INVALID, "no mapping has this topic any more")
-        for each in () if self._takes_uncertain else note.reasons:
-            if each.code == Code.READING_UNCERTAIN:
-                return LedgerError(Code.READING_UNCERTAIN, message=each.reason)
+        for reason in () if self._takes_uncertain else note.reasons:
+            if reason.code == Code.READING_UNCERTAIN:
+                return LedgerError(Code.READING_UNCERTAIN, message=reason.reason)
         return None
 
 
@@ -175,7 +183,7 @@ class Discarding(Retry):
         self._counts["discarded"] = 0
 
     async def _add(self, batch: Batch, record: Message, letter: Letter) -> None:
-        if self._code is None or {each.code for each in letter.note.reasons} == {self._code}:
+        if self._code is None or {reason.code for reason in letter.note.reasons} == {self._code}:
             batch.counts["discarded"] += 1
         else:
             batch.keep(record, letter)

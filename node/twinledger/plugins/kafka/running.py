@@ -84,7 +84,9 @@ class Connector:
         on_problem: Callable[[Problem], None],
         on_assigned: Callable[[list[str]], None],
     ) -> None:
-        self.settings, self._identity, self._on_assigned = settings, identity, on_assigned
+        self.settings = settings
+        self._identity = identity
+        self._on_assigned = on_assigned
         self.problems = Problems(on_problem)
         self.mapper = Mapper(settings, self.problems)
         self.messages = Counter(recorded=0, rejected=0, empty=0)
@@ -112,7 +114,8 @@ class Connector:
                 await self.pause()
 
     async def _connect(self) -> None:
-        cluster, profile = Cluster(self.settings), self.settings.ledger.profile
+        cluster = Cluster(self.settings)
+        profile = self.settings.ledger.profile
         await cluster.id()
         async with connect(
             profile=profile, identity=self._identity, timeout_seconds=_TIMEOUT_SECONDS
@@ -179,15 +182,14 @@ class _Connection:
     def __init__(
         self, connector: Connector, cluster: Cluster, member: Member, ledger: Ledger
     ) -> None:
-        self._connector, self._cluster, self._member, self._ledger = (
-            connector,
-            cluster,
-            member,
-            ledger,
-        )
+        self._connector = connector
+        self._cluster = cluster
+        self._member = member
+        self._ledger = ledger
         self._settings, self._problems = connector.settings, connector.problems
         self._twin_id = self._settings.ledger.positions
-        self._letters, self._eraser = Letters(cluster), Eraser(cluster, ledger)
+        self._letters = Letters(cluster)
+        self._eraser = Eraser(cluster, ledger)
         self._delivery = Delivery(
             ledger, self._settings.recording, self._letters, self._problems, connector.readings
         )
@@ -249,7 +251,8 @@ class _Connection:
         """Records batch after batch, until its share changes."""
         mapper, seconds = self._connector.mapper, self._settings.recording.max_age_seconds
         mapper.forget_times()
-        batch, due_at = Batch(self._positions, mapper), time.monotonic() + seconds
+        batch = Batch(self._positions, mapper)
+        due_at = time.monotonic() + seconds
         async with aclosing(Reader(self._cluster, offsets)) as reader:
             while self._member.partitions in (None, self._share):
                 self._member.check()
@@ -258,7 +261,8 @@ class _Connection:
                 # A backlog goes in full batches, which cost far less for each message.
                 if batch.is_full or (now >= due_at and batch.partitions and not has_more):
                     await self._send(batch)
-                    batch, due_at = Batch(self._positions, mapper), now + seconds
+                    batch = Batch(self._positions, mapper)
+                    due_at = now + seconds
                 if now >= self._review_at:
                     if await self._member.disputed(self._disputed) != self._disputed:
                         return
@@ -275,22 +279,28 @@ class _Connection:
         self._publish()
 
     def _publish(self) -> None:
-        offsets = {each: self._positions.of[each].offset for each in self._followed}
+        offsets = {partition: self._positions.of[partition].offset for partition in self._followed}
         self._member.publish(offsets, group_remark(self._ledger, self._twin_id))
 
     async def _require_same_topics(self, partitions: Collection[Partition]) -> Collection[str]:
         """A reader would go on at its offset in a topic that was made again. Returns all topics."""
         topics = await self._cluster.topics(self._settings.topics)
-        for each in partitions:
-            expected = self._positions.of[each].topic_id if each in self._followed else None
-            if expected != (topics[each.topic].id if each.topic in topics else None):
-                raise Outdated(f"the topic {each.topic} was deleted or made again")
+        for partition in partitions:
+            expected = (
+                self._positions.of[partition].topic_id if partition in self._followed else None
+            )
+            if expected != (topics[partition.topic].id if partition.topic in topics else None):
+                raise Outdated(f"the topic {partition.topic} was deleted or made again")
         return topics
 
     async def _compare_positions(self) -> None:
         """Notices a move by an operator, or a false receipt, also while no message comes."""
-        own, present = self._positions, await Positions.read(self._ledger, self._twin_id)
-        if any(present.tokens.get(each) != own.tokens.get(each) for each in self._share or ()):
+        own = self._positions
+        present = await Positions.read(self._ledger, self._twin_id)
+        if any(
+            present.tokens.get(partition) != own.tokens.get(partition)
+            for partition in self._share or ()
+        ):
             raise Outdated("another connector records the same partition")
         self._positions.of |= present.of
         self._positions.tokens |= present.tokens
@@ -308,12 +318,12 @@ class _Connection:
         for partition, error in self._stopped.items():
             problems.report(str(partition), error)
         logs = await self._cluster.logs(self._followed)
-        self._connector.lag = sum(max(logs[it].stop - positions[it].offset, 0) for it in logs)
-        self._connector.gaps = sum(positions[each].gaps for each in logs)
+        self._connector.lag = sum(max(logs[log].stop - positions[log].offset, 0) for log in logs)
+        self._connector.gaps = sum(positions[log].gaps for log in logs)
         if not topics or Partition(min(topics), 0) in (self._share or ()):  # one is enough
             await self._review_letters()
-        for each in problems.open:
-            problems.resolve(each.subject, each.code, quiet_seconds=_QUIET_SECONDS)
+        for problem in problems.open:
+            problems.resolve(problem.subject, problem.code, quiet_seconds=_QUIET_SECONDS)
         self._publish()
         self._review_at = time.monotonic() + _REVIEW_SECONDS
 

@@ -51,7 +51,7 @@ def _broker(text: str) -> str:
 
 def _listed(value: object) -> object:
     """Kafka's own tools take brokers in one text."""
-    return [each.strip() for each in value.split(",")] if isinstance(value, str) else value
+    return [part.strip() for part in value.split(",")] if isinstance(value, str) else value
 
 
 Topic = Annotated[str, AfterValidator(_topic)]
@@ -104,10 +104,10 @@ class TopicMapping(PayloadMapping):
     @model_validator(mode="after")
     def _check_parts(self) -> Self:
         templates = self.twin, self.series or self.property or ""
-        for each in templates:
-            if {"{", "}"} & set(PART.sub("x", each)):
+        for template in templates:
+            if {"{", "}"} & set(PART.sub("x", template)):
                 parts = "{key}, {header.NAME} or {field.PATH}"
-                raise ValueError(f"{excerpt(each)}: a part of a message is {parts}")
+                raise ValueError(f"{excerpt(template)}: a part of a message is {parts}")
         self._check_names(*(PART.sub("x", each) for each in templates))
         return self
 
@@ -125,7 +125,7 @@ class Settings(Section):
     @property
     def topics(self) -> list[str]:
         """The topics that are recorded."""
-        return sorted({each.topic for each in self.readings})
+        return sorted({reading.topic for reading in self.readings})
 
     @property
     def group(self) -> str:
@@ -140,9 +140,9 @@ class Settings(Section):
     def claim(self, topic: str) -> str:
         """Returns a digest of the settings on which all connectors of a topic must agree."""
         mappings = [
-            [f"{key} {value}" for key, value in sorted(each) if value]
-            for each in self.readings
-            if each.topic == topic
+            [f"{key} {value}" for key, value in sorted(reading) if value]
+            for reading in self.readings
+            if reading.topic == topic
         ]
         text = repr([mappings, self.recording.readers, self.recording.keep])
         return hashlib.blake2b(text.encode(), digest_size=6).hexdigest()

@@ -40,5 +40,6 @@ class Absences:
 
     def take_marks(self) -> dict[str, Value]:
         """Returns the marks that are new since the last call."""
-        marks, self._unstored = self._unstored, {}
+        marks = self._unstored
+        self._unstored = {}
         return marks

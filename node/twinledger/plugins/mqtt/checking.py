@@ -67,7 +67,7 @@ async def _check_publishing(session: Session, settings: Settings) -> str:
     limits = session.limits
     require_features(settings, limits)
     features = f"QoS {limits.qos}"
-    states = [each.state for each in settings.publish if each.state]
+    states = [publication.state for publication in settings.publish if publication.state]
     if states and limits.retain:
         features = f"retained messages and {features}"
     for state in states if settings.broker.version != "5" else ():

@@ -49,15 +49,15 @@ class Share(NamedTuple):
     def oldest_first(self) -> list[Reading]:
         """Returns its readings in the order of their times."""
         readings = (self.readings or {}).values()
-        return sorted(readings, key=lambda each: stated_microseconds(each.time))
+        return sorted(readings, key=lambda reading: stated_microseconds(reading.time))
 
 
 def matches_of(settings: Settings, topic: str) -> list[Match]:
     """Returns the mappings that match a topic."""
     return [
-        Match(each, parts)
-        for each in settings.readings
-        if (parts := each.topic.match(topic)) is not None
+        Match(reading, parts)
+        for reading in settings.readings
+        if (parts := reading.topic.match(topic)) is not None
     ]
 
 
@@ -65,7 +65,8 @@ def shares_of(
     matches: Sequence[Match], topic: str, payload: bytes, arrival_us: int, clocks: Clocks
 ) -> list[Share]:
     """Returns what each mapping takes. One bad value does not cost the message's others."""
-    shares, contents = [], dict[bool, Any]()
+    shares = []
+    contents = dict[bool, Any]()
     for match in _without_overridden(matches):
         mapping = match.mapping
         try:
@@ -75,7 +76,8 @@ def shares_of(
         except LedgerError as error:
             shares.append(Share(match, None, [sparkplug_error(topic) or error]))
             continue
-        readings, errors = {}, []
+        readings = {}
+        errors = []
         for index, entry in entries:
             try:
                 time_us = arrival_us + index
@@ -92,10 +94,10 @@ def unusable_of(
     """Returns a message as it is kept, after these shares of it were taken."""
     samples = list[tuple[str, str, int]]()
     for share in (each for each in shares if each.match.mapping.series):
-        times_us = [stated_microseconds(each.time) for each in share.oldest_first()]
+        times_us = [stated_microseconds(reading.time) for reading in share.oldest_first()]
         if share.errors or not times_us:
             times_us.append(arrival_us)
-        samples += ((*share.match.destination, each) for each in times_us)
+        samples += ((*share.match.destination, time_us) for time_us in times_us)
     public = [each.match.destination[1] for each in shares if not each.match.mapping.is_private()]
     return Unusable(
         topic,
@@ -113,11 +115,14 @@ def reread(settings: Settings, message: Unusable) -> list[Reading | Unusable]:
 
     It takes no answer to a command: one that came before its request must not answer it later.
     """
-    topic, payload, arrival_us = message.source, message.payload, message.time_us
+    topic = message.source
+    payload = message.payload
+    arrival_us = message.time_us
     if not (matches := matches_of(settings, topic)):
         return [] if settings.broker.ignores(topic) else [message]
     shares = shares_of(matches, topic, payload, arrival_us, Clocks())
-    taken, readings = set(json.loads(message.note)), _labelled(shares)
+    taken = set(json.loads(message.note))
+    readings = _labelled(shares)
     new = [reading for label, reading in readings.items() if label not in taken]
     new.sort(key=lambda each: stated_microseconds(each.time))
     if not (errors := [error for share in shares for error in share.errors]):
@@ -128,7 +133,8 @@ def reread(settings: Settings, message: Unusable) -> list[Reading | Unusable]:
 
 def _labelled(shares: Iterable[Share]) -> dict[str, Reading]:
     """Names each reading by its destination and its index, which a mended mapping keeps."""
-    readings, ranks = {}, Counter[str]()
+    readings = {}
+    ranks = Counter[str]()
     for share in shares:
         twin, name = share.match.destination
         destination = f"{'series' if share.match.mapping.series else 'property'} {name} of {twin}"
@@ -144,12 +150,14 @@ def _note_of(labels: Iterable[str]) -> str:
 
 def _without_overridden(matches: Sequence[Match]) -> list[Match]:
     """Leaves out a mapping that gives no plain id, if one with a fixed twin stands in for it."""
-    fixed = {(each.series, each.property) for each, _ in matches if not names_in(each.twin)}
+    fixed = {
+        (mapping.series, mapping.property) for mapping, _ in matches if not names_in(mapping.twin)
+    }
     return [
-        each
-        for each in matches
-        if (each.mapping.series, each.mapping.property) not in fixed
-        or _is_twin_id(fill(each.mapping.twin, each.parts))
+        match
+        for match in matches
+        if (match.mapping.series, match.mapping.property) not in fixed
+        or _is_twin_id(fill(match.mapping.twin, match.parts))
     ]
 
 

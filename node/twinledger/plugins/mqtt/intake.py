@@ -107,7 +107,8 @@ class _Deliveries:
 
     def take_marks(self) -> dict[str, Value]:
         """Returns the marks that must be stored with the messages noted since the last call."""
-        marks, self._unstored = self._unstored, {}
+        marks = self._unstored
+        self._unstored = {}
         return marks | {_COUNT: self.count, _CONFIRMED: self.confirmed}
 
     def is_stored(self, message: Message) -> bool:
@@ -116,7 +117,8 @@ class _Deliveries:
             self._opening_left = 0  # this broker sets DUP
         if not message.packet_id or not (message.redelivered or self._opening_left > 0):
             return False
-        key, digest = f"mqtt/{message.packet_id}", digest_of(message.topic, message.payload)
+        key = f"mqtt/{message.packet_id}"
+        digest = digest_of(message.topic, message.payload)
         match self._unstored.get(key) or self._outbox.mark(key):
             case [int(count), earlier] if earlier == digest and self.count - count < _REMEMBERED:
                 return message.redelivered or count in self._unconfirmed
@@ -143,7 +145,9 @@ class Intake:
     def __init__(self, settings: Settings, outbox: Outbox) -> None:
         self.counts = Counter(dict.fromkeys(OUTCOMES, 0))
         self.heard: set[str] = set()
-        self._settings, self._outbox, self._problems = settings, outbox, outbox.problems
+        self._settings = settings
+        self._outbox = outbox
+        self._problems = outbox.problems
         self._deliveries = _Deliveries(outbox)
         self._named: dict[Code, set[str]] = {}
         self._acknowledged = 0
@@ -203,11 +207,11 @@ class Intake:
         matches = matches_of(self._settings, topic)
         answered = {
             parts["twin"]
-            for each in self._settings.publish
-            if each.answers and (parts := each.answers.match(topic))
-            if _has_prefix(parts["twin"], each.prefix)
+            for publication in self._settings.publish
+            if publication.answers and (parts := publication.answers.match(topic))
+            if _has_prefix(parts["twin"], publication.prefix)
         }
-        self.heard.update(each.topic.filter for each, _ in matches)
+        self.heard.update(mapping.topic.filter for mapping, _ in matches)
         if self._deliveries.is_stored(message):
             self.counts["redelivered"] += 1
             return []
@@ -221,13 +225,13 @@ class Intake:
         else:
             items = self._take_mapped(message, matches, answered)
         # A local time in the hour that repeats may be read differently when it comes again.
-        is_undated = any(not each.time_at or each.time_zone for each, _ in matches)
+        is_undated = any(not mapping.time_at or mapping.time_zone for mapping, _ in matches)
         self._deliveries.note(message, items, is_undated=is_undated or bool(answered))
         return items
 
     def _take_unmapped(self, message: Message) -> list[_Item]:
         topic = message.topic
-        if any(each.match(topic) for each in self._settings.outgoing):
+        if any(pattern.match(topic) for pattern in self._settings.outgoing):
             self.counts["own"] += 1
             return []
         if self._settings.broker.ignores(topic):
@@ -242,7 +246,9 @@ class Intake:
     def _take_mapped(
         self, message: Message, matches: Sequence[Match], answered: Iterable[str]
     ) -> list[_Item]:
-        topic, payload, arrival_us = message.topic, message.payload, self._next_arrival_us()
+        topic = message.topic
+        payload = message.payload
+        arrival_us = self._next_arrival_us()
         items: list[_Item] = []
         errors: list[LedgerError] = []
         try:
@@ -262,7 +268,9 @@ class Intake:
         return items
 
     def _may_be_private(self, matches: Sequence[Match]) -> bool:
-        return self._outbox.has_private_series or any(each.is_private() for each, _ in matches)
+        return self._outbox.has_private_series or any(
+            mapping.is_private() for mapping, _ in matches
+        )
 
     def _readings(self, share: Share, message: Message, arrival_us: int) -> list[Reading]:
         """Returns what a mapping has taken from a message, oldest first, and notes its times."""
@@ -290,8 +298,8 @@ class Intake:
         self._clocks.warnings.clear()
         if not message.packet_id:
             problems.append(LedgerError(Code.QOS_TOO_LOW))
-        for each in {each.code: each for each in problems}.values():  # a message counts once
-            self._report(message.topic, each)
+        for error in {each.code: each for each in problems}.values():  # a message counts once
+            self._report(message.topic, error)
         subject = _subject(message.topic)
         for code, subjects in self._named.items():
             if subject in subjects:
@@ -301,7 +309,7 @@ class Intake:
         if behind_seconds < _FLOOD_SECONDS or len(messages) < WINDOW // 2:
             self._problems.resolve("the broker", Code.MESSAGE_FLOOD, quiet_seconds=_FLOOD_SECONDS)
             return
-        topics = Counter(each.topic for each in messages)
+        topics = Counter(message.topic for message in messages)
         ((topic, count),) = topics.most_common(1)
         detail = f"the last {len(messages)} came on {len(topics)} topics"
         if count >= len(messages) * _LOUD_SHARE:
@@ -310,7 +318,8 @@ class Intake:
 
     def _report(self, topic: str, error: LedgerError) -> None:
         """Names only some topics for each code, so that endless topics hide no other problem."""
-        subjects, subject = self._named.setdefault(error.code, set()), _subject(topic)
+        subjects = self._named.setdefault(error.code, set())
+        subject = _subject(topic)
         if len(subjects) < _TOPICS_NAMED_MAX:
             subjects.add(subject)
         self._problems.report(subject if subject in subjects else "further topics", error)

@@ -69,10 +69,13 @@ class Origins:
 
     def is_copy(self, topic: str, payload: bytes, subscription_ids: Collection[int]) -> bool:
         """Returns whether the same message has come for the other of two overlapping filters."""
-        new = next((n for n, each in self._new.items() if each.match(topic) is not None), None)
-        if new is None or all(each.match(topic) is None for each in self._stale):
+        new = next(
+            (n for n, pattern in self._new.items() if pattern.match(topic) is not None), None
+        )
+        if new is None or all(pattern.match(topic) is None for pattern in self._stale):
             return False
-        is_for_new, digest = new in subscription_ids, digest_of(topic, payload)
+        is_for_new = new in subscription_ids
+        digest = digest_of(topic, payload)
         if (other := (new, not is_for_new, digest)) in self._unpaired:
             self._unpaired[other] -= 1
             if not self._unpaired[other]:

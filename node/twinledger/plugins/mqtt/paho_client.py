@@ -52,7 +52,8 @@ class Client(paho.Client):
         Brokers pass on some that paho refuses by disconnecting. The message would come first in
         every later connection too, so any publisher could stop all readings for good.
         """
-        packet, qos = self._in_packet["packet"], self._in_packet["command"] >> 1 & 3
+        packet = self._in_packet["packet"]
+        qos = self._in_packet["command"] >> 1 & 3
         if qos > 1:  # more than was subscribed to; paho would keep such messages in memory
             return MQTTErrorCode.MQTT_ERR_PROTOCOL
         if self.protocol == paho.MQTTv5:
@@ -68,7 +69,8 @@ def _subscription_ids(properties: bytes) -> Iterator[int]:
     """Steps over the other properties without judging them."""
     position = 0
     while position < len(properties):
-        kind, position = properties[position], position + 1
+        kind = properties[position]
+        position = position + 1
         if kind == _SUBSCRIPTION_ID:
             number, width = VariableByteIntegers.decode(properties[position : position + 4])  # type: ignore[no-untyped-call]
             position += width

@@ -56,7 +56,8 @@ def answer_of(twin_id: str, content: Any) -> Answer:
     Raises:
         LedgerError: PAYLOAD_UNREADABLE, or the error of a name or value that no ledger takes.
     """
-    name, number = part_at(content, "name"), part_at(content, "number")
+    name = part_at(content, "name")
+    number = part_at(content, "number")
     error = content.get("error")
     if not (isinstance(name, str) and type(number) is int and isinstance(error, str | None)):
         raise unreadable("in an answer, name and error are texts, and number is a whole number")

@@ -35,7 +35,8 @@ _TICK_SECONDS: Final = 1.0
 
 def require_features(settings: Settings, limits: Limits) -> None:
     """Raises BROKER_LIMITED if the broker takes less than the settings want to publish with."""
-    lacks, has_states = [], any(each.state for each in settings.publish)
+    lacks = []
+    has_states = any(publication.state for publication in settings.publish)
     if has_states and settings.broker.retain_available and not limits.retain:
         lacks.append("it retains nothing, so states reach only those who are subscribed")
     if settings.publish and limits.qos < settings.broker.max_qos:
@@ -94,7 +95,7 @@ class Publisher:
                 await self._publish(ledger, session, twin)
         self._problems.resolve(self.subject)
         works = self._follow(ledger, session, height), self._retry(ledger, session)
-        tasks = [asyncio.create_task(each) for each in works]
+        tasks = [asyncio.create_task(work) for work in works]
         try:
             done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             done.pop().result()
@@ -102,8 +103,10 @@ class Publisher:
             await cancel_and_wait(*tasks)
 
     async def _follow(self, ledger: Ledger, session: Session, after_height: int) -> None:
-        prefix, start = self._publication.prefix, after_block(after_height)
-        height, versions = 0, dict[str, int]()
+        prefix = self._publication.prefix
+        start = after_block(after_height)
+        height = 0
+        versions = dict[str, int]()
         async with aclosing(
             ledger.watch(prefix=prefix, after=start, private_series=False)
         ) as updates:
@@ -123,8 +126,8 @@ class Publisher:
                 due = [each for each in refusals.values() if each.retry_at <= time.monotonic()]
                 if not due:
                     continue
-                for each in due:
-                    each.is_held = False
+                for refusal in due:
+                    refusal.is_held = False
                 try:
                     await self._refresh(ledger, session, twin_id)
                 except LedgerError as error:
@@ -143,7 +146,7 @@ class Publisher:
         refused: set[int | None] = set()
         if state and not await self._send(session, state, twin.id, None, _state_json(twin)):
             refused.add(None)
-        if commands and not twin.retired and not all(each.answered for each in twin.commands):
+        if commands and not twin.retired and not all(command.answered for command in twin.commands):
             now_us = time.time_ns() // 1000
             self._sent = {key: until for key, until in self._sent.items() if until > now_us}
             async with aclosing(ledger.twins.commands(twin.id, follow=False)) as requests:
@@ -168,7 +171,8 @@ class Publisher:
         expiry_seconds: int | None = None,
     ) -> bool:
         """Returns whether the broker took a message. One that it refuses stops no other."""
-        topic, payload = fill(pattern.text, {"twin": _level(twin_id)}), json.dumps(content)
+        topic = fill(pattern.text, {"twin": _level(twin_id)})
+        payload = json.dumps(content)
         earlier = self._refusals.get(twin_id, {}).get(number)
         if earlier and earlier.is_held and len(payload) >= earlier.size:
             return False
@@ -188,7 +192,8 @@ class Publisher:
     def _note_refusal(
         self, twin_id: str, number: int | None, size: int, error: LedgerError, *, is_fatal: bool
     ) -> None:
-        refusals, pause = self._refusals.setdefault(twin_id, {}), 0.0
+        refusals = self._refusals.setdefault(twin_id, {})
+        pause = 0.0
         earlier = refusals.get(number)
         if earlier or not is_fatal:
             pause = max(2 * earlier.pause_seconds if earlier else 0, _RETRY_SECONDS_MIN)
@@ -204,7 +209,9 @@ class Publisher:
         if (refusals := self._refusals.pop(twin_id, None)) is None:
             return
         if numbers:
-            self._refusals[twin_id] = {each: refusals[each] for each in numbers & refusals.keys()}
+            self._refusals[twin_id] = {
+                number: refusals[number] for number in numbers & refusals.keys()
+            }
         if None not in numbers:
             self._problems.resolve(_subject(twin_id, is_state=True))
         if not numbers - {None}:
@@ -212,8 +219,8 @@ class Publisher:
 
     def _end_pauses(self) -> None:
         for refusals in self._refusals.values():
-            for each in refusals.values():
-                each.is_held = False
+            for refusal in refusals.values():
+                refusal.is_held = False
 
 
 def _level(twin_id: str) -> str:

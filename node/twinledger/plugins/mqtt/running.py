@@ -48,7 +48,7 @@ class _MappedOutbox(Outbox):
         self._sources = lru_cache(maxsize=65_536)(self._mappings_of)
 
     def _is_untyped(self, row: Row, /) -> bool:
-        return any(each.is_bare() for each in self._sources(row.kind, row.twin, row.name))
+        return any(source.is_bare() for source in self._sources(row.kind, row.twin, row.name))
 
     def _restated(self, row: Row, /) -> Row:
         sources = self._sources(row.kind, row.twin, row.name)
@@ -61,12 +61,13 @@ class _MappedOutbox(Outbox):
         """Returns the mappings from which a row may have come."""
         if kind == Kind.ANSWER:
             return []
-        twin, name = twin_name(twin_id), path_name(path)
+        twin = twin_name(twin_id)
+        name = path_name(path)
         return [
-            each
-            for each in self._mappings
-            if can_give(each.twin, twin)
-            if can_give((each.series if kind == Kind.SAMPLE else each.property) or "", name)
+            mapping
+            for mapping in self._mappings
+            if can_give(mapping.twin, twin)
+            if can_give((mapping.series if kind == Kind.SAMPLE else mapping.property) or "", name)
         ]
 
 
@@ -106,10 +107,14 @@ class _Connector:
         outbox: Outbox,
         on_subscribed: Callable[[list[str]], None],
     ) -> None:
-        self._settings, self._identity, self._outbox = settings, identity, outbox
+        self._settings = settings
+        self._identity = identity
+        self._outbox = outbox
         self._intake = Intake(settings, outbox)
         self._subscriptions = Subscriptions(settings, outbox, self._intake.heard, on_subscribed)
-        self._publishers = [Publisher(each, outbox.problems) for each in settings.publish]
+        self._publishers = [
+            Publisher(publication, outbox.problems) for publication in settings.publish
+        ]
         self._session: Session | None = None
         self._has_worked = False
         """Whether the last connection lasted, or was ended on purpose."""
@@ -137,15 +142,15 @@ class _Connector:
         self._note_features(session)
         works: list[Coroutine[Any, Any, None]] = [self._subscriptions.run(session), self._steady()]
         works.append(self._intake.confirm(session))
-        works += [self._publish(each, session) for each in self._publishers]
+        works += [self._publish(publisher, session) for publisher in self._publishers]
         intake = asyncio.create_task(self._intake.run(session))
-        others = [asyncio.create_task(each) for each in works]
+        others = [asyncio.create_task(work) for work in works]
         try:
             done, _ = await asyncio.wait([intake, *others], return_when=asyncio.FIRST_EXCEPTION)
-            for each in done:
-                error = each.exception()
+            for task in done:
+                error = task.exception()
                 if not isinstance(error, LedgerError) or error.code not in _BROKER_ERRORS:
-                    each.result()
+                    task.result()
                 else:
                     session.abandon(error)
             await intake
@@ -191,7 +196,7 @@ class _Connector:
     def metrics(self) -> Iterator[Metric]:
         is_open = self._session is not None and self._session.is_open
         yield GaugeMetricFamily("twinledger_mqtt_connected", "1 while it has a broker.", is_open)
-        published = sum(each.published for each in self._publishers)
+        published = sum(publisher.published for publisher in self._publishers)
         yield CounterMetricFamily("twinledger_mqtt_published", "Messages sent.", published)
         messages = CounterMetricFamily(
             "twinledger_mqtt_messages", "Messages received.", labels=["outcome"]

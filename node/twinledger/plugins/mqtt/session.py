@@ -104,10 +104,14 @@ class Session:
     def __init__(
         self, broker: BrokerSection, origins: Origins, *, trial: bool, clean: bool = False
     ) -> None:
-        self.resumed, self.limits, self.origins = False, Limits(), origins
+        self.resumed = False
+        self.limits = Limits()
+        self.origins = origins
         self.received = 0
         self.ended_on: str | None = None
-        self._broker, self._trial, self._clean = broker, trial, clean
+        self._broker = broker
+        self._trial = trial
+        self._clean = clean
         self._loop = asyncio.get_running_loop()
         client_id = f"{broker.client_id}-check" if trial else broker.client_id
         self._client = new_client(broker, client_id, clean=clean)
@@ -196,13 +200,16 @@ class Session:
             LedgerError: PUBLISH_REFUSED if it is too large; BROKER_REFUSED; or why the connection
                 has ended, in which case `ended_on` says whether this message may be the cause.
         """
-        limits, data, properties = self.limits, payload.encode(), None
+        limits = self.limits
+        data = payload.encode()
+        properties = None
         if (size := _HEADER_BYTES_MAX + len(topic.encode()) + len(data)) > limits.packet_bytes:
             detail = f"{size:,} bytes for {topic}, and it takes {limits.packet_bytes:,}"
             raise LedgerError(Code.PUBLISH_REFUSED, detail)
         if expiry_seconds is not None and self._broker.version == "5":
             properties = properties_of(PacketTypes.PUBLISH, MessageExpiryInterval=expiry_seconds)
-        retain, action = limits.retain and expiry_seconds is None, f"publishing to {topic}"
+        retain = limits.retain and expiry_seconds is None
+        action = f"publishing to {topic}"
         async with self._publishing:
             self._require_open()
             sent = self._client.publish(topic, data, limits.qos, retain, properties)
@@ -239,16 +246,18 @@ class Session:
     async def receive(self) -> list[Message]:
         """Returns the messages that have arrived, at least one, in order."""
         await self._until(lambda: bool(self._inbox))
-        messages, self._inbox, self._inbox_bytes = self._inbox, [], 0
+        messages = self._inbox
+        self._inbox = []
+        self._inbox_bytes = 0
         self._loop.call_soon(self._read)  # TLS may hold bytes that the socket no longer announces
         return messages
 
     def acknowledge(self, messages: Sequence[Message]) -> None:
         """Lets the broker forget messages. If the connection is lost, it sends them again."""
         self._acknowledged += len(messages)
-        for each in messages:
-            if each.packet_id and self._descriptor is not None:
-                self._client.ack(each.packet_id, 1)
+        for message in messages:
+            if message.packet_id and self._descriptor is not None:
+                self._client.ack(message.packet_id, 1)
         self._watch_socket()
 
     def abandon(self, reason: LedgerError) -> None:
@@ -350,7 +359,8 @@ class Session:
             topic = message.topic
         except UnicodeDecodeError:
             topic = ""  # brokers must refuse it; it matches no mapping of a named topic
-        payload, dup = bytes(message.payload), bool(message.dup)
+        payload = bytes(message.payload)
+        dup = bool(message.dup)
         packet_id = message.mid if message.qos else 0
         is_replayed = self.origins.is_replayed(retain=bool(message.retain), dup=dup)
         is_copy = self.origins.is_copy(topic, payload, self._client.subscription_ids)

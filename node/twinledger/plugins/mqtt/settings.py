@@ -88,7 +88,7 @@ class BrokerSection(Section):
 
     def ignores(self, topic: str) -> bool:
         """Returns whether a topic without a mapping is dropped on purpose."""
-        return any(each.match(topic) is not None for each in self.ignore)
+        return any(pattern.match(topic) is not None for pattern in self.ignore)
 
 
 class ReadingMapping(PayloadMapping):
@@ -140,18 +140,23 @@ class Settings(OutboxSettings):
     @property
     def outgoing(self) -> list[Pattern]:
         """The topics to which the connector publishes."""
-        return [topic for each in self.publish for topic in (each.state, each.commands) if topic]
+        return [
+            topic
+            for publication in self.publish
+            for topic in (publication.state, publication.commands)
+            if topic
+        ]
 
     @property
     def incoming(self) -> list[Pattern]:
         """The topics that the connector stores."""
-        answers = [each.answers for each in self.publish if each.answers]
-        return [*(each.topic for each in self.readings), *answers]
+        answers = [publication.answers for publication in self.publish if publication.answers]
+        return [*(reading.topic for reading in self.readings), *answers]
 
     @property
     def filters(self) -> list[str]:
         """The subscriptions: every filter that no other one covers."""
-        wanted = {each.filter for each in (*self.incoming, *self.broker.subscribe)}
+        wanted = {pattern.filter for pattern in (*self.incoming, *self.broker.subscribe)}
         return sorted(one for one in wanted if not any(covers(w, one) for w in wanted - {one}))
 
     @model_validator(mode="after")

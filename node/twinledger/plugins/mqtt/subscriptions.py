@@ -46,12 +46,14 @@ class Subscriptions:
         on_subscribed: Callable[[list[str]], None],
     ) -> None:
         """`heard` has the filters of the mappings that got a message in this connection."""
-        self._settings, self._outbox, self._heard = settings, outbox, heard
+        self._settings = settings
+        self._outbox = outbox
+        self._heard = heard
         self._on_subscribed: Callable[[list[str]], None] | None = on_subscribed
         self._wanted = settings.filters
         self._subscribed: set[str] = {*json.loads(str(outbox.mark(_SUBSCRIBED) or "[]"))}
         self._granted = self._marked(_GRANTED, self._subscribed)
-        self._mapped = {each.topic.filter for each in settings.readings}
+        self._mapped = {reading.topic.filter for reading in settings.readings}
         self._silent = self._mapped - self._marked(_HEARD, self._mapped)
         self._replay_ended = outbox.mark(_REPLAY_ENDED) is True
 
@@ -206,10 +208,12 @@ class Subscriptions:
 
     def _marked(self, key: str, filters: Iterable[str]) -> set[str]:
         digests = str(self._outbox.mark(key) or "").split()
-        return {each for each in filters if self._digests([each]) in digests}
+        return {
+            topic_filter for topic_filter in filters if self._digests([topic_filter]) in digests
+        }
 
     def _digests(self, filters: Iterable[str]) -> str:
         """They include the login, since what is known of one session says nothing of another."""
         broker = self._settings.broker
         login = f"{broker.address} {broker.client_id} {broker.username}".encode()
-        return " ".join(digest_of(each, login).hex() for each in sorted(filters))
+        return " ".join(digest_of(topic_filter, login).hex() for topic_filter in sorted(filters))

@@ -35,7 +35,8 @@ class Pattern:
 
     def match(self, topic: str) -> dict[str, str] | None:
         """Returns the named parts of a topic, or None if it does not match."""
-        levels, parts = topic.split("/"), dict[str, str]()
+        levels = topic.split("/")
+        parts = dict[str, str]()
         own_levels = self.text.split("/")
         if topic.startswith("$") and own_levels[0] != levels[0]:
             return None  # MQTT 5, section 4.7.2
@@ -68,20 +69,20 @@ def can_give(template: str, text: str) -> bool:
 
 def overlap(first: str, second: str) -> bool:
     """Returns whether some topic matches both filters."""
-    for one, other in zip(_levels(first), _levels(second), strict=False):
-        if "#" in (one, other):
+    for level, other in zip(_levels(first), _levels(second), strict=False):
+        if "#" in (level, other):
             return True
-        if one != other and (None in (one, other) or "+" not in (one, other)):
+        if level != other and (None in (level, other) or "+" not in (level, other)):
             return False
     return True
 
 
 def covers(wide: str, narrow: str) -> bool:
     """Returns whether every topic that matches the second filter also matches the first."""
-    for one, other in zip(_levels(wide), _levels(narrow), strict=False):
-        if one == "#":
+    for level, other in zip(_levels(wide), _levels(narrow), strict=False):
+        if level == "#":
             return True
-        if one != other and (one != "+" or other in ("#", None)):
+        if level != other and (level != "+" or other in ("#", None)):
             return False
     return True
 

@@ -70,8 +70,11 @@ class _Stretch:
     def __init__(
         self, variable: Variable, end: Change | Gap, intake: Intake, session: Session
     ) -> None:
-        self.variable, self.point, self.is_finished = variable, b"", False
-        self._intake, self._is_retry = intake, isinstance(end, Gap)
+        self.variable = variable
+        self.point = b""
+        self.is_finished = False
+        self._intake = intake
+        self._is_retry = isinstance(end, Gap)
         self.end_us = end.before_us if isinstance(end, Gap) else end.time_us
         self.reached_us = end.after_us if isinstance(end, Gap) else variable.known_us
         """The values up to this time are stored, or lie in a gap."""
@@ -83,8 +86,11 @@ class _Stretch:
         """The reason why values may be missing just after `reached_us`."""
         self._stored_us = self.reached_us
         """A request may begin before this time, for the sake of other variables."""
-        self._seen_us, self._idle_pages, self._has_ended = 0, 0, False
-        self._tie_us, self._ties = 0, list[Value]()
+        self._seen_us = 0
+        self._idle_pages = 0
+        self._has_ended = False
+        self._tie_us = 0
+        self._ties = list[Value]()
         """The time of the last value that it has seen, and all values with that time."""
 
     @property
@@ -94,7 +100,8 @@ class _Stretch:
 
     def take(self, result: ua.HistoryReadResult) -> bool:
         """Adds a page to the intake, and returns whether another one must be read."""
-        seen_us, values = self._seen_us, getattr(result.HistoryData, "DataValues", None) or ()
+        seen_us = self._seen_us
+        values = getattr(result.HistoryData, "DataValues", None) or ()
         if not self.point:
             self._stored_us = self.reached_us
         for data in values:
@@ -129,7 +136,8 @@ class _Stretch:
     def _check_tie(self, time_us: int, value: Value) -> None:
         """Notes a gap if values share a time, and one of them would pass for a stored one."""
         if time_us != self._tie_us:
-            self._tie_us, self._ties = time_us, []
+            self._tie_us = time_us
+            self._ties = []
         if self._ties:
             is_edge = time_us in (self._stored_us, self.end_us)
             is_lost = value != self._ties[-1] and (is_edge or value in self._ties)
@@ -178,12 +186,14 @@ class _Stretch:
 
 def _since_stored(variable: Variable, result: ua.HistoryReadResult) -> list[tuple[bool, Value]]:
     """Returns a history's values from the stored one on, each after whether its time is later."""
-    latest_us, values = variable.latest_us, getattr(result.HistoryData, "DataValues", None) or ()
+    latest_us = variable.latest_us
+    values = getattr(result.HistoryData, "DataValues", None) or ()
     rounded_us = latest_us - latest_us % _MILLISECOND_US
     return [
-        (it.time_us >= latest_us + _MILLISECOND_US, it.outcome.value)
-        for it in (change_of(variable, each, 0) for each in values)
-        if isinstance(it.outcome, Reading) and (it.time_us == rounded_us or it.time_us >= latest_us)
+        (change.time_us >= latest_us + _MILLISECOND_US, change.outcome.value)
+        for change in (change_of(variable, value, 0) for value in values)
+        if isinstance(change.outcome, Reading)
+        and (change.time_us == rounded_us or change.time_us >= latest_us)
     ]
 
 
@@ -239,8 +249,12 @@ class History:
 
     async def retry(self, variables: Iterable[Variable]) -> None:
         """Tries the open gaps again, at growing intervals."""
-        usable = (it for it in variables if it.phase is not Phase.BEHIND and not it.has_other_unit)
-        if not (gaps := [(each, gap) for each in usable for gap in each.open_gaps()]):
+        usable = (
+            variable
+            for variable in variables
+            if variable.phase is not Phase.BEHIND and not variable.has_other_unit
+        )
+        if not (gaps := [(variable, gap) for variable in usable for gap in variable.open_gaps()]):
             self._retry_at, self._pause_seconds = 0.0, _PAUSE_SECONDS_MIN
         elif time.monotonic() >= self._retry_at:
             await self._fill(gaps)
@@ -249,8 +263,8 @@ class History:
             self._pause_seconds = min(2 * self._pause_seconds, _PAUSE_SECONDS_MAX)
 
     async def _fill(self, ends: Iterable[tuple[Variable, Change | Gap]]) -> None:
-        stretches = (_Stretch(*each, self._intake, self._session) for each in ends)
-        waiting = deque(sorted(stretches, key=lambda each: each.reached_us))
+        stretches = (_Stretch(*end, self._intake, self._session) for end in ends)
+        waiting = deque(sorted(stretches, key=lambda stretch: stretch.reached_us))
         while waiting:
             group = self._next_group(waiting)
             try:
@@ -264,7 +278,7 @@ class History:
                         if not each.is_finished:
                             each.fail(fault.status)
                     return
-            waiting.extendleft(each for each in reversed(group) if not each.is_finished)
+            waiting.extendleft(stretch for stretch in reversed(group) if not stretch.is_finished)
 
     def _next_group(self, waiting: deque[_Stretch]) -> list[_Stretch]:
         group = [waiting.popleft()]
@@ -274,8 +288,8 @@ class History:
             if any(each.variable is waiting[0].variable for each in group):
                 break  # a server may keep one continuation point for a node
             group.append(waiting.popleft())
-        for each in group:
-            each.point = b""
+        for stretch in group:
+            stretch.point = b""
         return group
 
     async def _read(self, group: list[_Stretch]) -> None:

@@ -72,7 +72,8 @@ async def propose(settings: Settings, root: NodeName = OBJECTS) -> Proposal:
     Raises:
         LedgerError: as `open_session`; TOO_LARGE; VARIABLE_UNUSABLE for an unknown root.
     """
-    proposal, mapped = Proposal(), {each.node for each in settings.variables}
+    proposal = Proposal()
+    mapped = {variable.node for variable in settings.variables}
     async with open_session(settings.server) as session:
         everything = await _Walk(session, proposal.left_out).variables_under(root)
         nodes = [each for each in everything if each.name not in mapped]
@@ -80,9 +81,10 @@ async def propose(settings: Settings, root: NodeName = OBJECTS) -> Proposal:
             detail = f"{len(nodes):,} more variables; a connector takes {VARIABLES_MAX:,}"
             raise LedgerError(Code.TOO_LARGE, detail, next_step=_BROWSE_LESS)
         ids = [session.node_id(each.name) for each in nodes]
-        values, units = await session.read(ids), await read_units(session, ids)
+        values = await session.read(ids)
+        units = await read_units(session, ids)
     proposal.left_out["mapped already"] = len(everything) - len(nodes)
-    subjects = {each.row().subject for each in settings.variables}
+    subjects = {variable.row().subject for variable in settings.variables}
     for node, data, unit in zip(nodes, values, units, strict=True):
         if data.StatusCode is not None and data.StatusCode.value in _UNREADABLE:
             proposal.left_out["not readable"] += 1
@@ -108,15 +110,18 @@ class _Walk:
     async def variables_under(self, root: NodeName) -> list[_Node]:
         if not self._session.has_namespace(root):
             raise _unknown_root(root, "the server lacks its namespace")
-        limits, level, variables = self._session.limits, [await self._root(root)], []
+        limits = self._session.limits
+        level = [await self._root(root)]
+        variables = []
         self._seen.add(root)
         for _ in range(_DEPTH_MAX):
-            parents, level = level, []
+            parents = level
+            level = []
             for batch in batches(
                 parents, min(_BATCH_NODES, limits.browse_nodes, limits.browse_points)
             ):
                 level += await self._children(batch)
-            variables += [each for each in level if each.variables]
+            variables += [node for node in level if node.variables]
         self._left_out[f"at a depth of {_DEPTH_MAX}, and not browsed further"] = len(level)
         return variables
 
@@ -127,22 +132,23 @@ class _Walk:
         return _Node(root, (data.to_python().Name or "",), ())
 
     async def _children(self, parents: Sequence[_Node]) -> list[_Node]:
-        request, children = ua.BrowseRequest(), list[_Node]()
+        request = ua.BrowseRequest()
+        children = list[_Node]()
         request.Parameters.RequestedMaxReferencesPerNode = _PAGE_REFERENCES
-        request.Parameters.NodesToBrowse = [self._description(each) for each in parents]
+        request.Parameters.NodesToBrowse = [self._description(node) for node in parents]
         results = await self._session.results(request, ua.BrowseResponse, len(parents))
         while True:
             for parent, result in zip(parents, results, strict=True):
                 self._left_out["that the server does not let browse"] += result.StatusCode.is_bad()
                 children += filter(
-                    None, (self._child(parent, it) for it in result.References or ())
+                    None, (self._child(parent, reference) for reference in result.References or ())
                 )
                 self._references_left -= len(result.References or ()) or _idle_cost(result)
             if self._references_left < 0:
                 detail = f"the server has more than {REFERENCES_MAX:,} references there"
                 raise LedgerError(Code.TOO_LARGE, detail, next_step=_BROWSE_LESS)
             parents = [
-                it for it, page in zip(parents, results, strict=True) if page.ContinuationPoint
+                node for node, page in zip(parents, results, strict=True) if page.ContinuationPoint
             ]
             if not parents:
                 return children
@@ -193,7 +199,7 @@ def _mapping(node: _Node, subjects: set[str]) -> VariableMapping | None:
     """Returns a mapping to a series that is not in `subjects`, and adds it there."""
     twin = ".".join(node.objects[1:] or node.objects)
     # A dot, since a slash would put the series of a field below that of its variable.
-    series = ".".join(each.strip().replace("/", "\\/") for each in node.variables)
+    series = ".".join(variable.strip().replace("/", "\\/") for variable in node.variables)
     for name in (series, f"{series}.{node.name.identifier!s}".replace("/", "_")):
         try:
             str(node.name).encode()

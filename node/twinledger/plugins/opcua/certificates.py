@@ -60,7 +60,8 @@ def own_credentials(server: ServerSection) -> Credentials:
         is_pem = server.certificate.suffix == ".pem"
         encoding = serialization.Encoding.PEM if is_pem else serialization.Encoding.DER
         write_new_file(server.certificate, _self_signed(_key(server.key)).public_bytes(encoding))
-    certificate, key = _certificates(server.certificate)[0], _key(server.key)
+    certificate = _certificates(server.certificate)[0]
+    key = _key(server.key)
     uris = _alternative_names(certificate).get_values_for_type(x509.UniformResourceIdentifier)
     if certificate.public_key() != key.public_key():
         raise LedgerError(
@@ -74,10 +75,8 @@ def own_credentials(server: ServerSection) -> Credentials:
 
 def _self_signed(key: rsa.RSAPrivateKey) -> x509.Certificate:
     """Makes an application instance certificate (OPC 10000-6)."""
-    name, now = (
-        x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, APPLICATION_NAME)]),
-        datetime.now(UTC),
-    )
+    name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, APPLICATION_NAME)])
+    now = datetime.now(UTC)
     uri = x509.UniformResourceIdentifier(f"urn:twinledger:connector:{uuid.uuid4()}")
     usage = x509.KeyUsage(
         digital_signature=True,

@@ -46,7 +46,7 @@ _HISTORY_READ: Final = 1 << ua.AccessLevel.HistoryRead
 
 async def check(settings: Settings, identity: Identity) -> AsyncGenerator[Result]:
     """Yields each thing that it tried, with a remark or an error. A connector may be running."""
-    variables = [Variable(each) for each in settings.variables]
+    variables = [Variable(variable) for variable in settings.variables]
     try:
         async with open_session(settings.server) as session:
             yield "the server", f"{settings.server.address} accepts the login, {session.security}"
@@ -73,14 +73,15 @@ async def _check_variables(
     faults = await subscription.give_units(variables)
     faults |= await subscription.add([each for each in variables if each not in faults])
     usable = [each for each in variables if each not in faults]
-    nodes, not_good = [session.node_id(each.mapping.node) for each in usable], 0
+    nodes = [session.node_id(each.mapping.node) for each in usable]
+    not_good = 0
     for variable, data in zip(usable, await session.read(nodes), strict=True):
         if error := lasting_error(variable, data):
             faults[variable] = error
         elif isinstance(change_of(variable, data, platform.now_us()).outcome, LedgerError):
             not_good += 1
     levels = [it.to_python() for it in await session.read(nodes, AttributeIds.UserAccessLevel)]
-    without = sum(not (isinstance(each, int) and each & _HISTORY_READ) for each in levels)
+    without = sum(not (isinstance(level, int) and level & _HISTORY_READ) for level in levels)
     remarks = [f"{len(variables) - len(faults):,} of {len(variables):,} can be recorded"]
     if not_good:
         remarks.append(f"no good value now: {not_good:,}")
@@ -94,20 +95,21 @@ async def _check_variables(
 async def _check_twins(
     ledger: Ledger, settings: Settings, variables: Sequence[Variable]
 ) -> list[Result]:
-    results, faults = list[Result](), dict[Variable, LedgerError]()
+    results = list[Result]()
+    faults = dict[Variable, LedgerError]()
     destinations = await look_up(ledger, variables)
     if missing := _missing_twins(destinations):
         step = "Create them, as --create-twins does, or let this identity read them."
         error = LedgerError(Code.TWIN_NOT_FOUND, first_few(sorted(missing)), next_step=step)
         results.append(("the twins", error))
-    for each in destinations:
-        variable = each.variable
-        variable.stored_unit = each.noted_unit
+    for destination in destinations:
+        variable = destination.variable
+        variable.stored_unit = destination.noted_unit
         try:
-            check_unit(variable.name, variable.unit, each.model_unit)
+            check_unit(variable.name, variable.unit, destination.model_unit)
         except LedgerError as error:
             faults[variable] = error
-        if variable.unit and variable.has_other_unit and not each.takes_unit():
+        if variable.unit and variable.has_other_unit and not destination.takes_unit():
             faults[variable] = unit_error(variable)
     if count := sum(_lacks_unit(each) for each in destinations if each.twin):
         remark = f"bare numbers, without a unit in a model or in {UNITS}NAME: {count:,}"
@@ -117,7 +119,7 @@ async def _check_twins(
 
 def privacy_remark(settings: Settings) -> str:
     """Says who will see the readings."""
-    public = sum(not each.is_private() for each in settings.variables)
+    public = sum(not variable.is_private() for variable in settings.variables)
     if not settings.variables:
         return "there are no [[variables]] yet; --browse proposes them"
     if settings.outbox.is_private() or not public:
@@ -138,7 +140,11 @@ def _listed(faults: Mapping[Variable, LedgerError]) -> Iterator[Result]:
 
 
 def _missing_twins(destinations: Sequence[Destination]) -> set[str]:
-    return {each.variable.twin for each in destinations if not (each.twin or each.is_hidden)}
+    return {
+        destination.variable.twin
+        for destination in destinations
+        if not (destination.twin or destination.is_hidden)
+    }
 
 
 def _lacks_unit(destination: Destination) -> bool:
@@ -156,7 +162,7 @@ async def create_twins(settings: Settings, identity: Identity) -> tuple[list[str
     Raises:
         LedgerError: PROPERTY_IS_PRIVATE if a missing twin's id may be mistyped. Nothing was sent.
     """
-    variables = [Variable(each) for each in settings.variables]
+    variables = [Variable(variable) for variable in settings.variables]
     async with open_session(settings.server) as session:
         await (await Subscription.create(session, settings.server)).give_units(variables)
     async with connect(profile=settings.ledger.profile, identity=identity) as ledger:
@@ -167,13 +173,15 @@ async def create_twins(settings: Settings, identity: Identity) -> tuple[list[str
             ledger, bare := [it for it in destinations if _lacks_unit(it) and not it.model]
         )
         declared = declared_paths(settings.outbox.public)
-        declared_units, undeclared_units = [], []
+        declared_units = []
+        undeclared_units = []
         private: _PrivateUnits = defaultdict(dict)
-        for each in (it for it in bare if not (it.is_hidden or it.variable.latest_us)):
-            twin_id, unit = each.variable.twin, {UNITS + each.variable.name: each.variable.unit}
-            if (readers := _readers(settings, each)) is not None:
+        for destination in (it for it in bare if not (it.is_hidden or it.variable.latest_us)):
+            twin_id = destination.variable.twin
+            unit = {UNITS + destination.variable.name: destination.variable.unit}
+            if (readers := _readers(settings, destination)) is not None:
                 private[twin_id, readers] |= unit
-            elif each.variable.name in declared:
+            elif destination.variable.name in declared:
                 declared_units.append(operations.update_twin(twin_id, set=unit))
             else:
                 undeclared_units.append(operations.update_twin(twin_id, set=unit))
@@ -190,7 +198,8 @@ async def _refuse_doubtful_twins(
     ledger: Ledger, settings: Settings, destinations: Sequence[Destination]
 ) -> None:
     """Raises if a missing twin would publish a name that is private on another twin."""
-    missing, declared = _missing_twins(destinations), declared_paths(settings.outbox.public)
+    missing = _missing_twins(destinations)
+    declared = declared_paths(settings.outbox.public)
     public = [
         destination.variable
         for destination in destinations
@@ -205,7 +214,8 @@ async def _refuse_doubtful_twins(
     private = await find_private_names(session_of(ledger), names, planned, None)
     for variable in public:
         if variable.name in private.twins:
-            name, twin = path_name(variable.name), twin_name(variable.twin)
+            name = path_name(variable.name)
+            twin = twin_name(variable.twin)
             detail = (
                 f"{twin} does not exist, and {private.describe(variable.name)}, so the id may be"
                 " mistyped; nothing was created"
@@ -221,7 +231,8 @@ async def _planned_private(
     ledger: Ledger, settings: Settings, destinations: Sequence[Destination]
 ) -> set[tuple[str, str]]:
     """Returns the twins and names that will be private, by the settings or by a private model."""
-    session, variables = session_of(ledger), [target.variable for target in destinations]
+    session = session_of(ledger)
+    variables = [target.variable for target in destinations]
     series = {(source.twin, source.name) for source in variables if source.kind is Kind.SAMPLE}
     private = set[tuple[str, str]]()
     if series and await has_private_series(session):
@@ -239,16 +250,16 @@ async def _note_private(ledger: Ledger, units: _PrivateUnits) -> None:
         for (twin_id, readers), own in units.items():
             for part in batches([*own.items()], _PRIVATE_UNITS_PER_TRANSACTION):
                 await ledger.twins.update(twin_id, set=dict(part), readers=readers)
-    warn({each.code: each for each in reversed(findings)}.values())
+    warn({finding.code: finding for finding in reversed(findings)}.values())
 
 
 def _readers(settings: Settings, destination: Destination) -> tuple[str, ...] | None:
     """Returns who may read a unit besides the own member; None if its series is public."""
     twin, variable = destination.twin, destination.variable
-    if twin and any(each.name == variable.name for each in twin.private_series):
+    if twin and any(series.name == variable.name for series in twin.private_series):
         return ()  # the settings may name readers that it has lost
     sections = variable.mapping, settings.outbox
-    if not any(each.is_private() for each in sections):
+    if not any(section.is_private() for section in sections):
         return None
-    readers = next((each.readers for each in sections if each.readers is not None), ())
+    readers = next((section.readers for section in sections if section.readers is not None), ())
     return tuple(each for each in readers if not is_custodian(each))  # only a series may have it

@@ -75,16 +75,17 @@ class Destination:
         except LedgerError as error:
             if error.code in _PASSING:
                 raise
-            values, self.is_hidden = [], error.code is not Code.SERIES_ERASED
+            values = []
+            self.is_hidden = error.code is not Code.SERIES_ERASED
         if values:
             time_us = max(at_us for at_us, _ in values)
             last = [value for at_us, value in values if at_us == time_us]
             # The twin may have got its model after that value.
             variable.resume_from(time_us, lambda it: it in last or self._as_stored(it) in last)
-        for each in twin.opened if twin else ():
-            if each.error and each.path == f"{Section.REPORTED}/{UNITS}{variable.name}":
-                if each.error.code in _PASSING:
-                    raise each.error
+        for content in twin.opened if twin else ():
+            if content.error and content.path == f"{Section.REPORTED}/{UNITS}{variable.name}":
+                if content.error.code in _PASSING:
+                    raise content.error
                 self.is_hidden = True
         self.is_hidden |= bool(twin and twin.partial and not values)
         variable.stored_unit = "" if self.model_unit else self.noted_unit
@@ -92,24 +93,31 @@ class Destination:
 
     async def _latest_values(self, ledger: Ledger, twin: Twin) -> list[tuple[int, Any]]:
         """Returns the latest with its time, and all from then on that corrections took away."""
-        name, values = self.variable.name, list[tuple[int, Any]]()
+        name = self.variable.name
+        values = list[tuple[int, Any]]()
         if self.variable.kind is Kind.PROPERTY:
             own = (
                 it for it in twin.properties if (it.section, it.path) == (Section.REPORTED, name)
             )
             return [(at_us, it.value) for it in own if (at_us := it.origin.observed_at_us)]
-        public = [each for each in twin.series if each.name == name]
-        private = [each for each in twin.private_latest if each.name == name]
+        public = [series for series in twin.series if series.name == name]
+        private = [
+            latest_sample for latest_sample in twin.private_latest if latest_sample.name == name
+        ]
         if not (public or private or await _was_withdrawn(ledger, twin, name)):
             return []
-        values += [(each.latest_us, each.value) for each in public]
-        for each in private:
-            if each.error or each.gaps:
-                raise each.error or LedgerError(Code.SERIES_IS_PRIVATE)
-            values += [] if each.time_us is None else [(each.time_us, each.value)]
+        values += [(series.latest_us, series.value) for series in public]
+        for sample in private:
+            if sample.error or sample.gaps:
+                raise sample.error or LedgerError(Code.SERIES_IS_PRIVATE)
+            values += [] if sample.time_us is None else [(sample.time_us, sample.value)]
         start_us = values[0][0] if values else None
         corrections = await ledger.twins.corrections(twin.id, name, start_us)
-        return values + [(it.time_us, it.old) for each in corrections for it in each.changes]
+        return values + [
+            (change.time_us, change.old)
+            for correction in corrections
+            for change in correction.changes
+        ]
 
     def _as_stored(self, value: Value) -> object:
         """Returns a value of the server as the ledger would have it."""
@@ -136,7 +144,7 @@ async def _was_withdrawn(ledger: Ledger, twin: Twin, series: str) -> bool:
     session = session_of(ledger)
     tomorrow_us = (session.time.now_us // DAY_US + 1) * DAY_US
     request = GetTotalsRequest(twin_id=twin.id, series=series, to_us=tomorrow_us)
-    return any(each.corrections for each in await PlainReads(session).totals(request, None))
+    return any(totals.corrections for totals in await PlainReads(session).totals(request, None))
 
 
 async def look_up(ledger: Ledger, variables: Iterable[Variable]) -> list[Destination]:
@@ -155,9 +163,12 @@ async def look_up(ledger: Ledger, variables: Iterable[Variable]) -> list[Destina
             for each in by_twin[twin_id]:
                 each.is_hidden = error.code is Code.ACCESS_DENIED
             return
-        model, reported = await planner_of(ledger).models.get(twin.model), twin.reported
+        model = await planner_of(ledger).models.get(twin.model)
+        reported = twin.reported
         for each in by_twin[twin_id]:
-            each.twin, each.model, each.reported = twin, model, reported
+            each.twin = twin
+            each.model = model
+            each.reported = reported
 
     await ledger.linearize()
     with redirected(lambda _warning: None):  # about periods that no position depends on
@@ -167,7 +178,7 @@ async def look_up(ledger: Ledger, variables: Iterable[Variable]) -> list[Destina
 
 async def resume(ledger: Ledger, destinations: Iterable[Destination]) -> None:
     """Does `Destination.resume` for several at a time."""
-    by_subject = {each.variable.subject: each for each in destinations}
+    by_subject = {destination.variable.subject: destination for destination in destinations}
     with redirected(lambda _warning: None):
         await for_each(by_subject, lambda subject: by_subject[subject].resume(ledger))
 

@@ -64,7 +64,8 @@ class Intake:
     """
 
     def __init__(self, outbox: Outbox) -> None:
-        self.counts, self.gap_count = Counter(dict.fromkeys(OUTCOMES, 0)), 0
+        self.counts = Counter(dict.fromkeys(OUTCOMES, 0))
+        self.gap_count = 0
         self._outbox, self._problems = outbox, outbox.problems
         self._readings: list[Reading | Unusable] = []
         self._changed: set[Variable] = set()
@@ -86,7 +87,8 @@ class Intake:
         self.now_us = platform.now_us()
         self._end_problems()
         while changes:
-            runs, rest = {}, {}
+            runs = {}
+            rest = {}
             for variable, own in changes.items():
                 count = self._run_length(variable, own)
                 runs[variable] = own[:count]
@@ -116,7 +118,8 @@ class Intake:
         """Returns whether the history is needed. Where it cannot help, this notes the gap."""
         if variable.phase is Phase.LIVE or not variable.known_us or _is_placeholder(change):
             return False
-        is_later, time_us = change.time_us > variable.known_us, change.time_us
+        is_later = change.time_us > variable.known_us
+        time_us = change.time_us
         is_old = not is_later or time_us == variable.bad_us
         if not _is_good(change) and is_old and not _was_updated(variable, change):
             return False
@@ -214,7 +217,8 @@ class Intake:
             self._problems.report(_VARIABLES, LedgerError(Code.CLOCK_WENT_BACK, detail))
         self._note_recovery(variable)
         variable.note_value(change.outcome.value)
-        variable.is_stuck, variable.latest_us = change.time_us == variable.latest_us, change.time_us
+        variable.is_stuck = change.time_us == variable.latest_us
+        variable.latest_us = change.time_us
         if variable.highest_us < change.time_us <= self.now_us + SAMPLE_LEAD_US_MAX:
             variable.highest_us = change.time_us
         self._readings.append(change.outcome)

@@ -96,10 +96,8 @@ twinledger connect opcua --config plant.toml
             setup.announce(Report({"subscribed": count}, text))
 
         if not setup.settings.variables:
-            detail, step = (
-                f"{setup.file} has no [[variables]]",
-                "Have --browse NEW_FILE propose them.",
-            )
+            detail = f"{setup.file} has no [[variables]]"
+            step = "Have --browse NEW_FILE propose them."
             raise LedgerError(Code.CONFIG_INVALID, detail, next_step=step)
         await run(setup.settings, setup.identity, setup.on_problem, announce)
 
@@ -130,7 +128,8 @@ def _browse(setup: Setup, new_file: Path, under: NodeName | None) -> Report:
     text = "\n".join([text, *proposal.tables])
     proposed = read_settings(new_file, Settings, setting_variables(PREFIX), text)
     write_new_file(new_file, text.encode())
-    count, twins = len(proposal.tables), len(proposal.twins)
+    count = len(proposal.tables)
+    twins = len(proposal.twins)
     lines = [
         f"Wrote {new_file}, which adds {plural(count, 'variable')} of {plural(twins, 'twin')}.",
         *(f"Left out: {number:,} {reason}." for reason, number in proposal.left_out.items()),
@@ -155,7 +154,8 @@ def _create_twins(setup: Setup, key: Path) -> Report:
 
 class _InspectionWithGaps(OutboxInspection):
     def status(self) -> StatusReport:
-        status, gaps = super().status(), read_gaps(self.file)
+        status = super().status()
+        gaps = read_gaps(self.file)
         details = [_gap_table(gaps)] if gaps else []
         return replace(status, record=status.record | {"gaps": gaps}, details=details)
 

@@ -65,7 +65,7 @@ _logger = logging.getLogger(__name__)
 class _Outbox(Outbox):
     def __init__(self, mappings: Iterable[VariableMapping], file: Path, **options: Any) -> None:
         super().__init__(file, **options)
-        self._with_unit = {each.row().subject: each for each in mappings if each.unit}
+        self._with_unit = {mapping.row().subject: mapping for mapping in mappings if mapping.unit}
 
     def _restated(self, row: Row, /) -> Row:
         mapping = self._with_unit.get(row.subject)
@@ -110,15 +110,21 @@ class _Connector:
         outbox: Outbox,
         on_subscribed: Callable[[int], None],
     ) -> None:
-        self._settings, self._identity, self._problems = settings, identity, outbox.problems
+        self._settings = settings
+        self._identity = identity
+        self._problems = outbox.problems
         self._on_subscribed = on_subscribed
-        self._variables = [Variable(each, outbox.mark) for each in settings.variables]
+        self._variables = [Variable(variable, outbox.mark) for variable in settings.variables]
         self._intake = Intake(outbox)
         self._absent: Sequence[Variable] = ()
         """The variables that the subscription lacks."""
         self._accepted_units: dict[Variable, str] = {}
         self._asking: asyncio.Task[None] | None = None
-        self._fresh = {it for it in self._variables if not (it.has_position or it.started_us)}
+        self._fresh = {
+            variable
+            for variable in self._variables
+            if not (variable.has_position or variable.started_us)
+        }
         """The variables of a first start, until the first attempt to subscribe has ended."""
         self._is_subscribed, self._pause_seconds = False, _PAUSE_SECONDS_MIN
 
@@ -159,7 +165,7 @@ class _Connector:
             changes = await subscription.receive()
             await self._intake.store(changes, history.backfill)
             # Most servers report nothing more of a deleted variable, even if it is made again.
-            if deleted := [each for each, own in changes.items() if own[-1].is_deletion]:
+            if deleted := [variable for variable, own in changes.items() if own[-1].is_deletion]:
                 await subscription.remove(deleted)
                 self._absent = [*self._absent, *deleted]
             if time.monotonic() - begun_at >= _STEADY_SECONDS:
@@ -177,7 +183,7 @@ class _Connector:
         """Most servers do not announce that a unit has changed, so it has to ask."""
         absent = set(self._absent)
         await subscription.check_units(
-            [it for it in self._variables if it.unit and it not in absent]
+            [variable for variable in self._variables if variable.unit and variable not in absent]
         )
         if subscription.complete_us:
             await self._intake.note_watched(self._variables, subscription.complete_us)
@@ -229,7 +235,7 @@ class _Connector:
                         new.append(each)
                 await resume(ledger, new)
         except LedgerError as error:
-            if not all(each.has_position for each in variables):
+            if not all(variable.has_position for variable in variables):
                 detail = f"they begin when the ledger has said what it has ({error.summary})"
                 step = "If this lasts, check the nodes. The wait counts as an outage."
                 self._problems.report(
@@ -237,8 +243,12 @@ class _Connector:
                 )
         else:
             self._problems.resolve(_UNPLACED, Code.READINGS_DELAYED)
-        placed = (each for each in new if each.variable.has_position)
-        if unseen := [it.variable.subject for it in placed if it.is_hidden or not it.twin]:
+        placed = (destination for destination in new if destination.variable.has_position)
+        if unseen := [
+            destination.variable.subject
+            for destination in placed
+            if destination.is_hidden or not destination.twin
+        ]:
             _logger.warning(
                 _UNSEEN, self._identity.name, unseen[0], plural(len(unseen), "variable")
             )
@@ -257,7 +267,7 @@ class _Connector:
         )
         yield CounterMetricFamily(f"{prefix}gaps", "Gaps of variables.", self._intake.gap_count)
         # Most gaps are noticed at a start, before the first scrape, where a counter shows no rise.
-        noticed_us = (gap.noticed_us for each in self._variables for gap in each.gaps[-1:])
+        noticed_us = (gap.noticed_us for variable in self._variables for gap in variable.gaps[-1:])
         yield GaugeMetricFamily(
             f"{prefix}last_gap_timestamp_seconds",
             "When the latest gap was noticed; 0 if there is none.",

@@ -171,7 +171,8 @@ class Session:
 
     def node_name(self, node: ua.NodeId) -> NodeName | None:
         """Returns a node's lasting name; None for a node of another server."""
-        uri, index = getattr(node, "NamespaceUri", None), node.NamespaceIndex
+        uri = getattr(node, "NamespaceUri", None)
+        index = node.NamespaceIndex
         if getattr(node, "ServerIndex", 0) or not (uri or index < len(self._namespaces)):
             return None
         name = NodeName(uri or self._namespaces[index], node.Identifier)
@@ -202,7 +203,9 @@ class Session:
         for batch in batches(nodes, self.limits.read_nodes):
             request = ua.ReadRequest()
             request.Parameters.TimestampsToReturn = ua.TimestampsToReturn.Both
-            request.Parameters.NodesToRead = [ua.ReadValueId(it, attribute) for it in batch]
+            request.Parameters.NodesToRead = [
+                ua.ReadValueId(node_id, attribute) for node_id in batch
+            ]
             values += await self.results(request, ua.ReadResponse, len(batch))
         return values
 
@@ -217,7 +220,8 @@ async def open_session(server: ServerSection) -> AsyncIterator[Session]:
     Raises:
         LedgerError: OPCUA_UNAVAILABLE or OPCUA_REFUSED; CONFIG_INVALID for an unusable file.
     """
-    client, password = _client(server), None
+    client = _client(server)
+    password = None
     if server.password_file:
         content = as_utf8(read_file(server.password_file, Code.CONFIG_INVALID))
         password = content.decode(errors="replace").rstrip("\r\n")
@@ -254,7 +258,11 @@ async def _secure(client: Client, server: ServerSection) -> None:
     with _typed_errors(server):
         endpoints = await _client(server).connect_and_get_server_endpoints() or []
     mode = _MODES[server.security]
-    offers = {it.SecurityPolicyUri: it for it in endpoints if it.SecurityMode == mode}
+    offers = {
+        endpoint.SecurityPolicyUri: endpoint
+        for endpoint in endpoints
+        if endpoint.SecurityMode == mode
+    }
     policy = next((each for each in _POLICIES if each.URI in offers), None)
     if not (policy if own else offers):
         offered = {

@@ -60,7 +60,9 @@ def node_name(text: object) -> NodeName:
         raise ValueError(f"a namespace's index can change, so name its URI: {example}")
     if not (match := re.fullmatch(r"(?:nsu=([^;]+);)?([isgb])=(.+)", str(text), re.DOTALL)):
         raise ValueError(example)
-    namespace, kind, rest = unquote(match[1] or STANDARD_NAMESPACE), match[2], match[3]
+    namespace = unquote(match[1] or STANDARD_NAMESPACE)
+    kind = match[2]
+    rest = match[3]
     if kind == "i":
         if not re.fullmatch(r"[0-9]{1,10}", rest) or int(rest) > _NUMBER_MAX:
             raise ValueError(f"i= needs a number up to {_NUMBER_MAX}")
@@ -139,7 +141,9 @@ class Settings(OutboxSettings):
     @model_validator(mode="after")
     def _check(self) -> Self:
         self.outbox.check_properties(self.variables)
-        for subject, count in Counter(each.row().subject for each in self.variables).items():
+        for subject, count in Counter(
+            variable.row().subject for variable in self.variables
+        ).items():
             if count > 1:
                 raise ValueError(f"{count} variables go to the {subject}")
         return self

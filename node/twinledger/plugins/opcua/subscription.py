@@ -50,10 +50,13 @@ class Subscription:
     def __init__(
         self, session: Session, server: ServerSection, response: ua.CreateSubscriptionResponse
     ) -> None:
-        created, now_us = response.Parameters, platform.now_us()
+        created = response.Parameters
+        now_us = platform.now_us()
         stated_us = microseconds_of(response.ResponseHeader.Timestamp)
         self.lead_us = stated_us - now_us if stated_us else session.lead_us
-        self._session, self._server, self._id = session, server, created.SubscriptionId
+        self._session = session
+        self._server = server
+        self._id = created.SubscriptionId
         self._late_seconds = 2 * created.RevisedPublishingInterval / 1000
         self._handles: list[Variable] = []
         self._handle_of: dict[Variable, int] = {}
@@ -81,19 +84,21 @@ class Subscription:
 
     async def give_units(self, variables: Sequence[Variable]) -> dict[Variable, LedgerError]:
         """Prepares variables for `add`, and returns those that cannot be."""
-        session, refused = self._session, dict[Variable, LedgerError]()
-        for each in variables:
-            each.unit, each.phase = each.mapping.unit or "", Phase.BEHIND
-            if not session.has_namespace(each.mapping.node):
-                refused[each] = LedgerError(
+        session = self._session
+        refused = dict[Variable, LedgerError]()
+        for variable in variables:
+            variable.unit = variable.mapping.unit or ""
+            variable.phase = Phase.BEHIND
+            if not session.has_namespace(variable.mapping.node):
+                refused[variable] = LedgerError(
                     Code.VARIABLE_UNUSABLE, "the server lacks its namespace"
                 )
         asked = [each for each in variables if each not in refused and not each.unit]
-        for each, unit in (await self._read_units(asked)).items():
+        for variable, unit in (await self._read_units(asked)).items():
             if isinstance(unit, LedgerError):
-                refused[each] = unit
+                refused[variable] = unit
             else:
-                each.unit = unit
+                variable.unit = unit
         return refused
 
     async def _read_units(self, variables: Sequence[Variable]) -> dict[Variable, str | LedgerError]:
@@ -103,9 +108,9 @@ class Subscription:
         units = dict(zip(variables, await read_units(session, [*nodes.values()]), strict=True))
         bare = [each for each in variables if each.stored_unit and units[each] == ""]
         classes = await session.read([nodes[each] for each in bare], AttributeIds.NodeClass)
-        for each, data in zip(bare, classes, strict=True):
+        for variable, data in zip(bare, classes, strict=True):
             if data.StatusCode is not None and data.StatusCode.value in NO_SUCH_NODE:
-                units[each] = refusal_of(data.StatusCode.value)
+                units[variable] = refusal_of(data.StatusCode.value)
         return units
 
     async def add(self, variables: Sequence[Variable]) -> dict[Variable, LedgerError]:
@@ -120,19 +125,22 @@ class Subscription:
         for batch in batches(variables, self._session.limits.monitored_items):
             request = ua.DeleteMonitoredItemsRequest()
             request.Parameters.SubscriptionId = self._id
-            request.Parameters.MonitoredItemIds = [self._item_ids.pop(each) for each in batch]
+            request.Parameters.MonitoredItemIds = [
+                self._item_ids.pop(variable) for variable in batch
+            ]
             # A result is bad only if the server has dropped that item by itself.
             await self._session.call(request, ua.DeleteMonitoredItemsResponse)
 
     async def check_units(self, variables: Collection[Variable]) -> None:
         """Ends the subscription if the server has changed the unit of one of its variables."""
         asked = [each for each in variables if not each.mapping.unit]
-        for each, unit in (await self._read_units(asked)).items():
-            if isinstance(unit, str) and not is_same_unit(unit, each.unit):
-                raise unavailable(f"it has changed the unit of {each.label}")
+        for variable, unit in (await self._read_units(asked)).items():
+            if isinstance(unit, str) and not is_same_unit(unit, variable.unit):
+                raise unavailable(f"it has changed the unit of {variable.label}")
 
     async def _monitor(self, variables: Sequence[Variable]) -> dict[Variable, LedgerError]:
-        request, refused = ua.CreateMonitoredItemsRequest(), {}
+        request = ua.CreateMonitoredItemsRequest()
+        refused = {}
         request.Parameters.SubscriptionId = self._id
         request.Parameters.TimestampsToReturn = ua.TimestampsToReturn.Both
         request.Parameters.ItemsToCreate = [*map(self._item, variables)]
@@ -190,7 +198,8 @@ class Subscription:
             acknowledgement = ua.SubscriptionAcknowledgement(self._id, self._sequence)
             request.Parameters.SubscriptionAcknowledgements = [acknowledgement]
         result = (await self._session.call(request, ua.PublishResponse)).Parameters
-        message, now_us = result.NotificationMessage, platform.now_us()
+        message = result.NotificationMessage
+        now_us = platform.now_us()
         self._is_acknowledged = not message.NotificationData
         if message.NotificationData:
             if self._sequence and message.SequenceNumber != self._sequence % _SEQUENCE_MAX + 1:

@@ -152,7 +152,8 @@ def _reading(variable: Variable, time_us: int, variant: ua.Variant) -> Reading |
         detail = f"its source time is {datetime_of(time_us):%Y-%m-%d}, so its clock is not set"
         return LedgerError(Code.BAD_SAMPLE_TIME, detail, next_step="Set the device's clock.")
     mapping = variable.mapping
-    name, privacy = mapping.series or mapping.property or "", (mapping.readers, mapping.keep)
+    name = mapping.series or mapping.property or ""
+    privacy = (mapping.readers, mapping.keep)
     try:
         return Reading(mapping.twin, name, time_us, value, variable.kind, variable.unit, *privacy)
     except LedgerError as refusal:

@@ -102,8 +102,12 @@ class Variable:
         self, mapping: VariableMapping, mark: Callable[[str], Any] = lambda _key: None
     ) -> None:
         row = mapping.row()
-        self.mapping, self.subject, self.kind = mapping, row.subject, Kind(row.kind)
-        self.twin, self.name, self.label = row.twin, row.name, f"variable {mapping.node}"
+        self.mapping = mapping
+        self.subject = row.subject
+        self.kind = Kind(row.kind)
+        self.twin = row.twin
+        self.name = row.name
+        self.label = f"variable {mapping.node}"
         position = mark(_POSITION + self.subject)
         self.has_position = position is not None
         self.started_us: int = mark(_START + self.subject) or 0
@@ -111,7 +115,10 @@ class Variable:
         stored = cast("tuple[int, int, int, int, str, int, int, bool]", padded)
         self.latest_us, self.highest_us, self.bad_us, self.watched_us = stored[:4]
         self.stored_unit, self.checked_us, self.server_us, self.is_stuck = stored[4:]
-        self.phase, self.unit, self.subscribed_us, self.queue_size = Phase.BEHIND, "", 0, 1
+        self.phase = Phase.BEHIND
+        self.unit = ""
+        self.subscribed_us = 0
+        self.queue_size = 1
         self.gaps = [Gap(self.kind, *row[1:3], *it) for it in mark(_GAPS + self.subject) or ()]
         self._stored_gaps = [*self.gaps]
         self._value: Value = None
@@ -145,7 +152,8 @@ class Variable:
     def resume_from(self, time_us: int, is_on_ledger: Callable[[Value], bool]) -> None:
         """Takes the ledger's latest value, which a function recognises, for the last stored one."""
         self.latest_us = self.highest_us = time_us
-        self.server_us, self._is_on_ledger = time_us + _DELIVERY_US, is_on_ledger
+        self.server_us = time_us + _DELIVERY_US
+        self._is_on_ledger = is_on_ledger
 
     def is_latest(self, value: Value) -> bool | None:
         """Returns whether this is the value at `latest_us`; None if that is not known."""
@@ -168,11 +176,14 @@ class Variable:
 
     def note_value(self, value: Value) -> None:
         """Remembers the value at `latest_us`."""
-        self._value, self._is_on_ledger, self._needs_digest = value, None, True
+        self._value = value
+        self._is_on_ledger = None
+        self._needs_digest = True
 
     def add_gap(self, period: range, cause: Cause, now_us: int) -> None:
         """Notes a gap. One that begins with the last one, and has its cause, has grown."""
-        gaps, times = self.gaps, (now_us, self.watched_us)
+        gaps = self.gaps
+        times = (now_us, self.watched_us)
         gap = Gap(self.kind, self.twin, self.name, period.start, period.stop, cause.name, *times)
         if gaps and (gaps[-1].after_us, gaps[-1].cause) == (gap.after_us, gap.cause):
             last = gaps.pop()
@@ -194,13 +205,14 @@ class Variable:
 
     def open_gaps(self) -> list[Gap]:
         """Returns the gaps for which the history is to be read again."""
-        return [each for each in self.gaps if each.cause == Cause.HISTORY_FAILED.name]
+        return [gap for gap in self.gaps if gap.cause == Cause.HISTORY_FAILED.name]
 
     def shorten_gap(self, from_us: int, to_us: int) -> None:
         """Takes a period off the start of open gaps, since the history has been read for it."""
         for gap in self.open_gaps():
             if from_us <= gap.after_us < to_us:
-                at, rest = self.gaps.index(gap), replace(gap, after_us=to_us)
+                at = self.gaps.index(gap)
+                rest = replace(gap, after_us=to_us)
                 self.gaps[at : at + 1] = [rest] if to_us < gap.before_us else []
 
     def close_gaps(self, from_us: int, cause: Cause) -> None:
@@ -222,8 +234,8 @@ class Variable:
         if self.gaps != self._stored_gaps:
             self._stored_gaps = [*self.gaps]
             marks[_GAPS + self.subject] = [
-                [it.after_us, it.before_us, it.cause, it.noticed_us, it.watched_us]
-                for it in self.gaps
+                [gap.after_us, gap.before_us, gap.cause, gap.noticed_us, gap.watched_us]
+                for gap in self.gaps
             ]
         return marks
 
@@ -245,7 +257,7 @@ def erased_digests(
     for series, periods in gone.items():
         if (key := _VALUE + Row(Kind.SAMPLE, *series, 0, b"").subject) in marks:
             mark: Any = decode(marks[key])
-            if any(mark[0] in each for each in periods):
+            if any(mark[0] in period for period in periods):
                 erased[key] = marks[key]
     return erased
 
@@ -256,5 +268,5 @@ def read_gaps(outbox_file: Path) -> list[Gap]:
     marks: dict[str, Any] = read_marks(outbox_file, _GAPS)
     for key, periods in marks.items():
         kind, name, _, twin = key.removeprefix(_GAPS).split(" ")
-        gaps += (Gap(Kind(kind), twin, name, *each) for each in periods)
+        gaps += (Gap(Kind(kind), twin, name, *period) for period in periods)
     return sorted(gaps, key=lambda gap: gap.noticed_us)

@@ -98,15 +98,15 @@ class Form:
 
     def write_all(self, entries: Iterable[Located]) -> list[Any]:
         """Returns the JSON of each."""
-        return [self.write(each) for each in entries]
+        return [self.write(entry) for entry in entries]
 
     def _normal(self, element: Element, levels: int) -> Json:
         result = _metadata(element)
         if element.kind == ANNOTATED:
-            annotations = [self._normal(each, 0) for each in element.children if levels]
+            annotations = [self._normal(child, 0) for child in element.children if levels]
             result |= element.value | ({"annotations": annotations} if annotations else {})
         elif element.children and levels:
-            children = [self._normal(each, levels - 1) for each in element.children]
+            children = [self._normal(child, levels - 1) for child in element.children]
             result[CONTAINERS[element.kind]] = children
         elif isinstance(element.value, dict):
             result |= self._value(element, levels)
@@ -118,11 +118,11 @@ class Form:
     def _value(self, element: Element, levels: int) -> Any:
         children = element.children if levels else ()
         if element.kind == LIST:
-            return [self._value(each, levels - 1) for each in children]
+            return [self._value(child, levels - 1) for child in children]
         if element.kind in CONTAINERS:
-            return {each.id_short: self._value(each, levels - 1) for each in children}
+            return {child.id_short: self._value(child, levels - 1) for child in children}
         if element.kind == ANNOTATED and children:
-            annotations = {each.id_short: self._value(each, 0) for each in children}
+            annotations = {child.id_short: self._value(child, 0) for child in children}
             return element.value | {"annotations": annotations}
         if element.kind == "Blob" and not self.blobs:
             return {"contentType": element.value["contentType"]}

@@ -73,7 +73,11 @@ def shell_page(
         return [twin] if name in (None, id_short(twin_name(twin.id))) else []
 
     if assets:
-        chosen = [each for twin in _of_assets(view, shells, assets) for each in matching(twin)]
+        chosen = [
+            listed_twin
+            for twin in _of_assets(view, shells, assets)
+            for listed_twin in matching(twin)
+        ]
         return _page([_shell(shells, twin, content) for twin in chosen], paging, None)
     if name is not None and not ID_SHORT.fullmatch(name):
         return _page([], paging, None)
@@ -87,7 +91,7 @@ def _of_assets(view: View, shells: Shells, assets: Sequence[Json]) -> list[Liste
     """Returns the twin that has all these asset ids, if there is one."""
     twin_id = assets[0]["value"].removeprefix(shells.ids.of("asset", ""))
     own = {"globalAssetId": shells.ids.of("asset", twin_id), TWIN_ID: twin_id}
-    if any(own.get(each["name"]) != each["value"] for each in assets):
+    if any(own.get(asset["name"]) != asset["value"] for asset in assets):
         return []
     with suppress_codes(Code.TWIN_NOT_FOUND, Code.BAD_TWIN_ID):
         return [_twin(view, escape_twin_id(twin_id))]
@@ -147,7 +151,8 @@ def _path_page(
         start = (
             max(0, paging.position[3]) if paging.position and paging.position[:3] == before else 0
         )
-        own, end = form.write(Located.of(submodel)), start + limit - len(paths)
+        own = form.write(Located.of(submodel))
+        end = start + limit - len(paths)
         paths += own[start:end]
         if end < len(own):
             return _page(paths, paging, (*before, end))
@@ -240,16 +245,18 @@ def environment(
 
     Without ids of submodels it has all those of its shells, and without any ids all shells.
     """
-    shells, read = Shells(view), cache(partial(twins.get, view))
-    twin_ids = [shells.ids.name_in("shell", each) for each in dict.fromkeys(shell_ids)]
+    shells = Shells(view)
+    read = cache(partial(twins.get, view))
+    twin_ids = [shells.ids.name_in("shell", shell_id) for shell_id in dict.fromkeys(shell_ids)]
     if not shell_ids and not submodel_ids:
         twin_ids = [twin.id for twin in twins.following(view, EVERY_TWIN, "", READ_MAX + 1)]
-    owners = {each: _twin_id(shells, each) for each in submodel_ids}
+    owners = {submodel_id: _twin_id(shells, submodel_id) for submodel_id in submodel_ids}
     if len({*twin_ids, *owners.values()}) > READ_MAX:
         raise LedgerError(Code.ANSWER_TOO_LARGE, f"name at most {READ_MAX} twins with aasIds")
     listed = [_twin(view, twin_id) for twin_id in twin_ids]
     outlines = [_outline(shells, read(twin_id), each) for each, twin_id in owners.items()]
-    submodels, size = [], 0
+    submodels = []
+    size = 0
     for outline in outlines or (each for twin in listed for each in shells.outlines(twin)):
         submodels.append(shells.submodel(outline, read(outline.twin_id)))
         size += submodels[-1].size
@@ -265,17 +272,17 @@ def environment(
 
 def _concepts(among: Iterable[Element]) -> Iterator[tuple[str, Json]]:
     """Yields the id and the concept description of each element that a model defines."""
-    for each in among:
-        if each.kind != "Submodel" and "semanticId" in each.metadata:
-            identifier = each.metadata["semanticId"]["keys"][0]["value"]
-            shared = {"displayName", "embeddedDataSpecifications"} & each.metadata.keys()
+    for element in among:
+        if element.kind != "Submodel" and "semanticId" in element.metadata:
+            identifier = element.metadata["semanticId"]["keys"][0]["value"]
+            shared = {"displayName", "embeddedDataSpecifications"} & element.metadata.keys()
             concept = {
                 "modelType": "ConceptDescription",
                 "id": identifier,
-                "idShort": each.id_short,
+                "idShort": element.id_short,
             }
-            yield identifier, concept | {name: each.metadata[name] for name in sorted(shared)}
-        yield from _concepts(each.children)
+            yield identifier, concept | {name: element.metadata[name] for name in sorted(shared)}
+        yield from _concepts(element.children)
 
 
 def _scan[Entry](

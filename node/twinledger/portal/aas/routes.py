@@ -109,7 +109,8 @@ async def get_aas(request: Request, address: str) -> Response:
     steps = address.removesuffix("/").split("/")
     content = Content(steps.pop()) if steps[-1] and steps[-1] in [*Content] else Content.NORMAL
     _note_twins(request, steps)
-    asker, parameters = ApiRequest(request), _Parameters(request)
+    asker = ApiRequest(request)
+    parameters = _Parameters(request)
     query = _query(steps, content, parameters)
     parameters.refuse_others()
     if isinstance(query, partial) and query.func is repository.file_at:
@@ -181,7 +182,8 @@ def _of_submodel(
         case []:
             return partial(repository.submodel, address=address, form=parameters.form(content))
         case ["submodel-elements"]:
-            form, window = parameters.form(content), parameters.window()
+            form = parameters.form(content)
+            window = parameters.window()
             return partial(repository.element_page, address=address, form=form, window=window)
         case ["submodel-elements", path]:
             form = parameters.form(content)

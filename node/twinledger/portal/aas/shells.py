@@ -92,7 +92,7 @@ class Shells:
             "globalAssetId": self.ids.of("asset", twin.id),
             "specificAssetIds": [{"name": TWIN_ID, "value": twin.id}],
         }
-        references = [model_reference(("Submodel", each.id)) for each in self.outlines(twin)]
+        references = [model_reference(("Submodel", outline.id)) for outline in self.outlines(twin)]
         return {
             "modelType": "AssetAdministrationShell",
             "id": self.ids.of("shell", twin.id),
@@ -129,7 +129,8 @@ class Shells:
             source = self._relationships(twin, parts)
         else:
             source = self._values(outline, twin, parts)
-        entries, size = [], 0
+        entries = []
+        size = 0
         for path, element in source:
             size += len(path) - 1 + element.size
             if size > ELEMENTS_MAX:
@@ -151,7 +152,8 @@ class Shells:
             component, path = (first, rest) if first in components else ("", [first, *rest])
             return path if (section, component) == (outline.section, outline.component) else []
 
-        values, private = twin.values, {each.key: each for each in twin.private_series}
+        values = twin.values
+        private = {private_series.key: private_series for private_series in twin.private_series}
         for key, series in private.items():
             if key not in values and (path := path_of(key)):
                 element = elements.of_value(None, *part_at(parts, series.name))

@@ -124,7 +124,8 @@ async def get_approval(asker: Asker, options: ProofOptions, number: _Number) -> 
 
     A proof has its record and signatures: not `rule_changes`, `attempt`, `obstacle` or `condition`.
     """
-    query, stem = partial(approvals.get, number=number), f"approval-{number}"
+    query = partial(approvals.get, number=number)
+    stem = f"approval-{number}"
     if not options.wanted:
         return await json_answer(await _inspected(asker, await asker.ask(query)))
     content, proof = await proving.prove_approval(asker.mirror, asker.identity, number, query)
@@ -132,7 +133,7 @@ async def get_approval(asker: Asker, options: ProofOptions, number: _Number) -> 
 
 
 async def _inspected(asker: Asker, approval: ApprovalDetail) -> InspectedApproval:
-    own = {each.name: getattr(approval, each.name) for each in fields(approval)}
+    own = {field.name: getattr(approval, field.name) for field in fields(approval)}
     return InspectedApproval(**own, condition=await inspect(asker.mirror, asker.identity, approval))
 
 

@@ -116,7 +116,8 @@ def _entity_tag(detail: ContentDetail) -> str:
 
 def _span(headers: Headers, detail: ContentDetail) -> range | None:
     """Returns the bytes that a request's one Range names (RFC 9110); None to send the file."""
-    match, tag = _RANGE.fullmatch(headers.get("range", "")), _entity_tag(detail)
+    match = _RANGE.fullmatch(headers.get("range", ""))
+    tag = _entity_tag(detail)
     if match is None or headers.get("if-range", tag) != tag:
         return None
     first, last = match.groups()
@@ -132,7 +133,9 @@ class _Download(Response):
         self, detail: ContentDetail, chunks: AsyncGenerator[bytes], span: range | None
     ) -> None:
         super().__init__(status_code=HTTPStatus.PARTIAL_CONTENT if span else HTTPStatus.OK)
-        self._detail, self._chunks, self._span = detail, chunks, span or range(detail.size)
+        self._detail = detail
+        self._chunks = chunks
+        self._span = span or range(detail.size)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         async with aclosing(self._chunks):
@@ -145,7 +148,8 @@ class _Download(Response):
                 hang_up(scope)
 
     async def _all(self, first: bytes) -> AsyncIterator[bytes]:
-        part, left = first[self._span.start % CHUNK_BYTES :], len(self._span)
+        part = first[self._span.start % CHUNK_BYTES :]
+        left = len(self._span)
         while part:
             yield part[:left]
             left -= len(part)

@@ -105,7 +105,8 @@ async def read_body(request: Request, bytes_max: Mapping[str, int]) -> tuple[str
     media_type = media_type_of(request)
     if media_type not in bytes_max:
         raise LedgerError(Code.BAD_REQUEST, f"its Content-Type must be {' or '.join(bytes_max)}")
-    content, most = bytearray(), bytes_max[media_type]
+    content = bytearray()
+    most = bytes_max[media_type]
     async for part in request.stream():
         content += part
         if len(content) > most:
@@ -169,8 +170,8 @@ def _undeclared(request: Request) -> list[tuple[str, str]]:
 
 def _declared(dependant: Dependant) -> Iterator[str]:
     yield from (parameter.alias for parameter in dependant.query_params)
-    for each in dependant.dependencies:
-        yield from _declared(each)
+    for dependency in dependant.dependencies:
+        yield from _declared(dependency)
 
 
 Asker = Annotated[ApiRequest, Depends(_api_request)]

@@ -189,7 +189,8 @@ class _Stream:
                     silence_s = min(silence_s, _RETRY_S)
                 await self._wait_beyond(batch.end.cursor.height, silence_s)
             try:
-                previous, batch = batch.end, await self._read(batch.end, batch.awaited)
+                previous = batch.end
+                batch = await self._read(batch.end, batch.awaited)
                 if self.private and batch.end == previous and not (batch.complete or batch.events):
                     await asyncio.sleep(_RETRY_S)  # the lake is behind
             except LedgerError as error:
@@ -217,16 +218,17 @@ def _batch(
         chain.require_block(view, position.cursor.height, position.block, caught_up=caught_up)
     cursor = None if position is None else position.cursor
     batch = history.updates_after(view, cursor, twin_ids=stream.twin_ids, prefix=stream.prefix)
-    private, end = list[live.PrivateUpdate](), batch.cursor
+    private = list[live.PrivateUpdate]()
+    end = batch.cursor
     if stream.private and cursor is not None:
         private, end, awaited = live.after(view, stream.twin_ids, cursor, end, awaited)
     events = {
-        at: UpdatesEvent(at, tuple(replace(each, cursor=at) for each in updates))
+        at: UpdatesEvent(at, tuple(replace(update, cursor=at) for update in updates))
         for at, updates in groupby(batch.updates, _cursor_of)
         if at <= end
     }
     # A late update has the cursor that the stream has reached.
-    for at, added in groupby(private, lambda it: max(_cursor_of(it), cursor or end)):
+    for at, added in groupby(private, lambda update: max(_cursor_of(update), cursor or end)):
         events[at] = replace(events.get(at, UpdatesEvent(at, ())), private=tuple(added))
     hashes = chain.hashes(view, {each.height for each in (end, *events)})
     texts = [_Position.of(at, hashes).event("updates", events[at]) for at in sorted(events)]

@@ -46,7 +46,9 @@ class InTurn(Response):
         self, turns: ConcurrencyLimiter, identity: str, begin: Callable[[], Awaitable[Response]]
     ) -> None:
         super().__init__()
-        self._turns, self._identity, self._begin = turns, identity, begin
+        self._turns = turns
+        self._identity = identity
+        self._begin = begin
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Sends the answer. An error of `begin` is still reported with its own status."""

@@ -39,8 +39,8 @@ def page(document: Mapping[str, Any], prefix: str = "") -> str:
     """Returns the HTML of an OpenAPI description, for a mirror under this sub-path."""
     title = f"REST API of the {escape(document['info']['title'])}"
     links = (
-        f'<a href="#{each.anchor}"><code>{escape(each.title)}</code></a>'
-        for each in _operations(document["paths"])
+        f'<a href="#{operation.anchor}"><code>{escape(operation.title)}</code></a>'
+        for operation in _operations(document["paths"])
     )
     parts = [
         '<!doctype html><html lang="en"><meta charset="utf-8">',
@@ -64,7 +64,9 @@ def page(document: Mapping[str, Any], prefix: str = "") -> str:
 def sections(document: Mapping[str, Any]) -> dict[str, list[Section]]:
     """Returns the routes and then the types, by topic."""
     every = [*_operations(document["paths"]), *_components(document["components"])]
-    return {topic: list(group) for topic, group in groupby(every, key=lambda each: each.topic)}
+    return {
+        topic: list(group) for topic, group in groupby(every, key=lambda section: section.topic)
+    }
 
 
 def _operations(paths: Mapping[str, Any]) -> Iterator[Section]:
@@ -80,7 +82,8 @@ def _operations(paths: Mapping[str, Any]) -> Iterator[Section]:
 
 def _operation_rows(operation: Mapping[str, Any]) -> Iterator[str]:
     for parameter in operation.get("parameters", ()):
-        schema, text = parameter["schema"], parameter.get("description", "")
+        schema = parameter["schema"]
+        text = parameter.get("description", "")
         if schema.get("default") not in (None, ""):
             text += f" Default: `{json.dumps(schema['default'])}`."
         if schema.get("examples"):
@@ -166,7 +169,7 @@ def _container(schema: Schema) -> str | None:
 
 
 def _paragraphs(text: str) -> str:
-    return "".join(f"<p>{_inline(each)}</p>" for each in text.split("\n\n") if each)
+    return "".join(f"<p>{_inline(part)}</p>" for part in text.split("\n\n") if part)
 
 
 def _inline(text: str) -> str:

@@ -101,9 +101,11 @@ async def page_answer(
 
 def warnings_header(warnings: Sequence[str]) -> dict[str, str]:
     """Returns the header for an answer whose body has no room for warnings: a list in JSON."""
-    kept, rest = list(warnings), list[str]()
+    kept = list(warnings)
+    rest = list[str]()
     while len(json.dumps(kept)) > _WARNINGS_LENGTH_MAX:
-        kept, rest = kept[:-1], ["There are more warnings; ask for JSON to read them."]
+        kept = kept[:-1]
+        rest = ["There are more warnings; ask for JSON to read them."]
     return {WARNINGS_HEADER: json.dumps(kept + rest)} if warnings else {}
 
 

@@ -126,13 +126,14 @@ _ATTRIBUTE: Final = re.compile(r"^    (\w+): (.+(?:\n {8}.+)*)", re.MULTILINE)
 
 def schema_of(kind: Any) -> Schema:
     """Returns the schema of what `to_json` makes of a type; raises TypeError if it has none."""
-    origin, arguments = get_origin(kind), get_args(kind)
+    origin = get_origin(kind)
+    arguments = get_args(kind)
     if origin in (Union, UnionType):
         return _union(arguments)
     if origin in (dict, Mapping):
         return {"type": "object", "additionalProperties": schema_of(arguments[1])}
     if origin is tuple and arguments[-1] is not Ellipsis:
-        return {"type": "array", "prefixItems": [schema_of(each) for each in arguments]}
+        return {"type": "array", "prefixItems": [schema_of(argument) for argument in arguments]}
     if origin in (tuple, list, Sequence):
         return {"type": "array", "items": schema_of(arguments[0])}
     if origin is Page:
@@ -154,7 +155,7 @@ def _page(item: Schema) -> Schema:
 def _union(kinds: Sequence[Any]) -> Schema:
     if Timestamp in kinds:
         return schema_of(Timestamp)
-    return {"anyOf": [schema_of(each) for each in kinds]}
+    return {"anyOf": [schema_of(kind) for kind in kinds]}
 
 
 def _class(kind: Any) -> Schema:

@@ -130,7 +130,8 @@ def _time(name: str, text: str | None, tz: str | None) -> int | None:
 
 
 def _period(start: str | None, to: str | None, tz: str | None) -> tuple[int | None, int | None]:
-    from_us, to_us = _time("from", start, tz), _time("to", to, tz)
+    from_us = _time("from", start, tz)
+    to_us = _time("to", to, tz)
     if from_us is not None and to_us is not None and from_us > to_us:
         raise LedgerError(Code.BAD_REQUEST, "from is later than to")
     return from_us, to_us
@@ -223,7 +224,8 @@ async def list_samples(
 ) -> Response:
     """Returns the samples of a series, or the values that a property has had, by time."""
     from_us, to_us = _period(start, to, tz)
-    stem, kind = f"{twin}-{path}", _counter_kind(counter_kind, increase=increase)
+    stem = f"{twin}-{path}"
+    kind = _counter_kind(counter_kind, increase=increase)
     if order == "recorded":
         if any((every, to_unit, increase, all_columns, at)):
             raise LedgerError(Code.BAD_REQUEST, "order=recorded takes only from, to and format")
@@ -363,7 +365,8 @@ async def get_totals(
 
     `held_by` and `owned_by` cut those hours exactly where the twin changed hands.
     """
-    period, holding = _whole_hours(start, to, tz), Holding.of(held_by, owned_by)
+    period = _whole_hours(start, to, tz)
+    holding = Holding.of(held_by, owned_by)
     query = (twin, series, period.from_us, period.to_us)
     await asker.ask(totals.require_series, twin, series)
     if not options.wanted:
@@ -407,7 +410,8 @@ def _proven_totals(
     if proof.series is not None:
         return response_verification.private_totals(view, proof.series, hourly=hourly)
     proven = totals_in(proof.proven.disclosed)
-    periods, height = tuple(proven.periods if proven else ()), proof.proven.claim.header.height
+    periods = tuple(proven.periods if proven else ())
+    height = proof.proven.claim.header.height
     warnings = totals.warnings(view, twin, series, combined(periods))
     return SeriesTotals(twin, series, combined(periods), periods, height, warnings=warnings)
 
@@ -451,7 +455,8 @@ async def rank_twins(
     is_partial: Partial = False,
 ) -> Response:
     """Returns the twins with the greatest figure in a period, and who reported their values."""
-    where, warnings = asker.where, list[str]()
+    where = asker.where
+    warnings = list[str]()
     given = {"tz": tz, "to_unit": to_unit, "counter_kind": counter_kind, **holders.given}
     for name, text in given.items():
         # Any other parameter is a condition, and programs may test a value of this name.
@@ -489,16 +494,16 @@ async def rank_twins(
         result = replace(result, warnings=(*warnings, *notes, *others))
     retired = fields(retired=Kind.BOOLEAN) if all_columns else ()
     columns = (*_RANKING_COLUMNS, *retired, *increase)
-    if any(twin_name(each.id) != each.id for each in result.twins):
+    if any(twin_name(twin.id) != twin.id for twin in result.twins):
         columns = (*columns, OWN_NAME)
-    if any(each.corrections for each in result.twins):
+    if any(twin.corrections for twin in result.twins):
         columns = (*columns, *_CORRECTIONS)
     return await whole_answer(form, result, f"ranking-{path}", columns, result.twins)
 
 
 def _file_warnings(result: Ranking, path: str, *, all_columns: bool) -> Iterator[str]:
     """Yields what a file cannot say: it has neither `unranked` nor `total`."""
-    if unmarked := [each.id for each in result.twins if each.retired and not all_columns]:
+    if unmarked := [twin.id for twin in result.twins if twin.retired and not all_columns]:
         yield f"Retired twins are ranked: {some_of(unmarked)}; all_columns=true marks them."
     yield from unranked.other_kinds_warning(result, path)
     if result.total > len(result.twins):

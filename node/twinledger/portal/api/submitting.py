@@ -210,8 +210,8 @@ async def _guard(
     """
 
     def check() -> None:
-        for each in operations:
-            check_stated_times(each)
+        for operation in operations:
+            check_stated_times(operation)
         check_operations(operations, ledger.now_us)
 
     try:
@@ -275,6 +275,6 @@ def _disclosed(
     return replace(
         receipt,
         detail=receipt.detail if sees_detail(reader, author) else None,
-        firings=tuple(replace(each, detail="") for each in receipt.firings),
-        approvals=tuple(replace(each, detail="") for each in receipt.approvals),
+        firings=tuple(replace(firing, detail="") for firing in receipt.firings),
+        approvals=tuple(replace(approval, detail="") for approval in receipt.approvals),
     )

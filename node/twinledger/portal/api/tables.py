@@ -196,5 +196,6 @@ class _Sink(io.RawIOBase):
         return len(self._parts[-1])
 
     def take(self) -> bytes:
-        parts, self._parts = self._parts, []
+        parts = self._parts
+        self._parts = []
         return b"".join(parts)

@@ -126,8 +126,8 @@ async def list_twins(
     named = [condition.path for condition in where.conditions]
     named += [] if sort.removeprefix("-") == "id" else [sort.removeprefix("-")]
     paths = list(dict.fromkeys(named if columns is None else filter(None, columns.split(","))))
-    own = (*_OWN_COLUMNS, *(each for each in (OWN_NAME, _CUSTODIAN) if each.name in paths))
-    paths = [each for each in paths if each not in (OWN_NAME.name, _CUSTODIAN.name)]
+    own = (*_OWN_COLUMNS, *(column for column in (OWN_NAME, _CUSTODIAN) if column.name in paths))
+    paths = [path for path in paths if path not in (OWN_NAME.name, _CUSTODIAN.name)]
     table = (*own, *_value_columns(paths), *_unit_columns(paths if all_columns else ()))
     shows_units = all_columns or options.form == "json"
     page = partial(
@@ -178,7 +178,7 @@ async def get_twin(
     prove = partial(proving.prove_twin, asker.mirror, asker.identity, twin, whole.height)
 
     def with_sections() -> Any:
-        sections = document_of((each.key, each.value) for each in whole.properties)
+        sections = document_of((value.key, value.value) for value in whole.properties)
         return to_json(whole) | {name: value_to_json(each) for name, each in sections.items()}
 
     response = await options.answer(await asyncio.to_thread(with_sections), twin, prove)
@@ -297,8 +297,10 @@ async def get_evidence(
     """
     if values and not split_names(values):
         raise LedgerError(Code.BAD_REQUEST, "values names nothing; leave it out to get all values")
-    from_us, to_us = time_of("from", start), time_of("to", to)
-    names, links = split_names(values or ()), split_names(relationship or ())
+    from_us = time_of("from", start)
+    to_us = time_of("to", to)
+    names = split_names(values or ())
+    links = split_names(relationship or ())
     request = CaseRequest(twin, from_us, to_us, names, with_parts, links, max_kb, alarm or "")
     case = await make_case(asker.mirror, asker.identity, request)
     proof = case.proof if options.wanted else None

@@ -83,4 +83,4 @@ def _earlier_times(view: View, twin: TwinDetail, path: str, times_us: list[int])
             time_us = rows.table.c.time_us
             query = rows.of(twin.id, time_us).where(time_us.in_(inside[:_TIMES_MAX]))
             return [each for (each,) in view.rows(query.limit(_TIMES_MAX))] if inside else []
-    return replaced_times(path, ((each.key, each.time_us) for each in twin.properties))
+    return replaced_times(path, ((value.key, value.time_us) for value in twin.properties))

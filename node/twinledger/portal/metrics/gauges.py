@@ -29,7 +29,9 @@ class ProgressCollector(Collector):
         triggers: Callable[[], TriggerReport | None],
         outputs: Callable[[], OutputReport],
     ) -> None:
-        self._progress, self._triggers, self._outputs = progress, triggers, outputs
+        self._progress = progress
+        self._triggers = triggers
+        self._outputs = outputs
 
     def collect(self) -> Iterator[Metric]:
         """Yields the metrics of this moment."""
@@ -89,14 +91,16 @@ def _of_lake(report: LakeReport, height: int) -> Iterator[Metric]:
 
 
 def _of_tables(report: TablesReport, height: int) -> Iterator[Metric]:
-    name, lag = "mirror_iceberg", max(height - report.height, 0)
+    name = "mirror_iceberg"
+    lag = max(height - report.height, 0)
     yield gauge(f"{name}_lag_blocks", "Blocks that its Iceberg tables lack.", lag)
     yield gauge(f"{name}_problem", "1 while its status names one.", report.problem is not None)
     yield gauge(f"{name}_versioned", "1 if their bucket keeps versions.", report.keeps_versions)
 
 
 def _of_episodes(report: EpisodesReport, height: int) -> Iterator[Metric]:
-    name, lag = "mirror_alarms", max(height - report.height, 0)
+    name = "mirror_alarms"
+    lag = max(height - report.height, 0)
     yield gauge(f"{name}_lag_blocks", "Blocks that are not yet compared with rules.", lag)
     yield gauge(f"{name}_unchecked", "Twins whose readings wait to be checked.", report.unchecked)
     yield gauge(f"{name}_problem", "1 while its status names one.", report.problem is not None)

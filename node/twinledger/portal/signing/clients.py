@@ -80,7 +80,8 @@ class Clients:
     async def close(self) -> None:
         """Closes all clients."""
         clients = [*self._current.values(), *self._replaced]
-        self._current, self._replaced = {}, []
+        self._current = {}
+        self._replaced = []
         for client in clients:
             await _close(client)
 
@@ -104,7 +105,11 @@ class Clients:
         async with self._asking if self._keys.is_external(name) else self._loading:
             identity = await asyncio.to_thread(self._keys.load, record)
         profile = self._mirror.follower.profile
-        own = [it.node_id for it in profile.nodes if names.owner_of(it.node_id) == identity.member]
+        own = [
+            node.node_id
+            for node in profile.nodes
+            if names.owner_of(node.node_id) == identity.member
+        ]
         if not own:
             raise LedgerError(Code.NO_SUCH_NODE, f"the ledger has no node of {identity.member}")
         opener = connect(own, profile=profile, identity=identity, discover=False)

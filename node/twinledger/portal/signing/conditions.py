@@ -148,7 +148,7 @@ async def _ask_node(
     if preview.conditions:
         await wait_for_block(mirror, preview.alarm_height, coverage.WAIT_S)
         await coverage.wait(mirror, identity)
-    return {each.twin_id: each for each in preview.conditions}
+    return {condition.twin_id: condition for condition in preview.conditions}
 
 
 def _inspection(
@@ -160,12 +160,14 @@ def _inspection(
     conditions = _disclosed(offered, of_node or {})
     if len(conditions) < len({each.move.twin_id for each in offered}):
         warnings.append(_NO_NODE)
-    if unchecked_us := max((it.unchecked_before_us or 0 for it in conditions.values()), default=0):
+    if unchecked_us := max(
+        (condition.unchecked_before_us or 0 for condition in conditions.values()), default=0
+    ):
         warnings.append(f"Hidden alarms from before {moment(unchecked_us)} were not looked for.")
-    unsure = {each.twin_id for each in conditions.values() if each.has_mirror_alarms}
+    unsure = {condition.twin_id for condition in conditions.values() if condition.has_mirror_alarms}
     if any(_may_hide_readings(view, each) for each in offered if each.move.twin_id in unsure):
         warnings.append(_UNSEEN)
-    height = max((each.alarm_height for each in conditions.values()), default=0)
+    height = max((condition.alarm_height for condition in conditions.values()), default=0)
     marked = marks.of_twins(view, [each.move.twin_id for each in offered])
     twins = tuple(
         _twin(it, conditions.get(it.move.twin_id), marked[it.move.twin_id]) for it in offered
@@ -189,7 +191,7 @@ def _disclosed(
         twin_id = move.twin_id
         if whole := of_node.get(twin_id):
             alarms = tuple(
-                it for it in whole.alarms if rights.reads(twin_id, f"{EVENTS}/{it.name}")
+                alarm for alarm in whole.alarms if rights.reads(twin_id, f"{EVENTS}/{alarm.name}")
             )
             parts = (
                 it for it in whole.parts_left if all(rights.relates(twin_id, x, it) for x in links)
@@ -205,17 +207,22 @@ def _disclosed(
 
 def _twin(offered: Offered, condition: TwinCondition | None, marked: list[Mark]) -> OfferedTwin:
     move, twin, rights, own = offered
-    alarms = {it.name: OfferedAlarm(it.name, count, it.time_us, it) for it, count in own}
+    alarms = {
+        raised_alarm.name: OfferedAlarm(
+            raised_alarm.name, count, raised_alarm.time_us, raised_alarm
+        )
+        for raised_alarm, count in own
+    }
     model = twin.model if rights.shows(twin) else ""
     result = OfferedTwin(move.twin_id, model, move.container or None, tuple(alarms.values()))
-    readable = (it for it in marked if rights.reads(TwinId(twin.twin_id), it.key))
-    result = replace(result, marks=tuple(OfferedValue(*it[:3]) for it in readable))
+    readable = (mark for mark in marked if rights.reads(TwinId(twin.twin_id), mark.key))
+    result = replace(result, marks=tuple(OfferedValue(*mark[:3]) for mark in readable))
     if condition is None:
         return result
-    for each in condition.alarms:
-        alarms.setdefault(each.name, OfferedAlarm(each.name, each.count, each.first_us, None))
+    for alarm in condition.alarms:
+        alarms.setdefault(alarm.name, OfferedAlarm(alarm.name, alarm.count, alarm.first_us, None))
     every = [*_values(condition)]
-    values = tuple(each for each in every if rights.reads(TwinId(twin.twin_id), each.key))
+    values = tuple(value for value in every if rights.reads(TwinId(twin.twin_id), value.key))
     return replace(
         result,
         alarms=tuple(alarms.values()),
@@ -242,17 +249,17 @@ def _digest(offered: Sequence[Offered]) -> str:
 def _check_mirror(view: View, number: int, member: str, seen: Seen | None) -> list[Finding]:
     """Does for the mirror's alarms what the SDK's `check_seen` does for the ledger's."""
     offered, warnings = offered_alarms.of_approval(view, number)
-    findings = [Finding("NOT_CHECKED", each, Weight.NOTE) for each in warnings]
+    findings = [Finding("NOT_CHECKED", warning, Weight.NOTE) for warning in warnings]
     if seen and seen.digest == _digest(offered):
         return findings
     for move, _, _, alarms in (each for each in offered if each.move.receiver == member):
         if alarms and (seen or not move.is_sale):
-            text = " ".join(each.summary for each, _ in alarms)
+            text = " ".join(alarm.summary for alarm, _ in alarms)
             raise LedgerError(Code.ALARM_UNSEEN, text.removesuffix("."))
         findings += [
-            Finding("ALARM_OPEN", f"There is an open alarm for {it.summary}", twin=move.twin_id)
-            for it, _ in alarms
-            if not it.firings  # `check_seen` warns of the others
+            Finding("ALARM_OPEN", f"There is an open alarm for {alarm.summary}", twin=move.twin_id)
+            for alarm, _ in alarms
+            if not alarm.firings  # `check_seen` warns of the others
         ]
     return findings
 
@@ -272,9 +279,11 @@ async def _catch_up(
     if moves is None:
         text = f"Approval {number} was not checked for open alarms: this mirror does not show it."
         return set(), [Finding("NOT_CHECKED", text, Weight.NOTE)]
-    taken = [each for each in moves if each.receiver in members]
-    takers, is_sale = {each.receiver for each in taken}, all(each.is_sale for each in taken)
-    seconds, twin_ids = coverage.WAIT_S if is_sale else _CHECKING_S, {it.twin_id for it in taken}
+    taken = [move for move in moves if move.receiver in members]
+    takers = {move.receiver for move in taken}
+    is_sale = all(move.is_sale for move in taken)
+    seconds = coverage.WAIT_S if is_sale else _CHECKING_S
+    twin_ids = {move.twin_id for move in taken}
     if not taken or await _is_checked(mirror, await ledger.linearize(), twin_ids, seconds):
         return takers, []
     why = "the mirror has not checked all readings"
@@ -284,7 +293,8 @@ async def _catch_up(
 
 
 async def _is_checked(mirror: Mirror, height: int, twin_ids: set[TwinId], seconds: float) -> bool:
-    until_s, own = time.monotonic() + seconds, mirror.follower.identity
+    until_s = time.monotonic() + seconds
+    own = mirror.follower.identity
     if not await wait_for_block(mirror, height, seconds):
         return False
     while not await mirror.ask(own, coverage.has_checked, height, twin_ids):
@@ -317,12 +327,17 @@ async def check_posted(
     Raises:
         LedgerError: ALARM_UNSEEN or MIRROR_NOT_READY.
     """
-    members, findings = {each.partition("/")[0] for each in authors}, []
-    every = (it for each in operations for it in (each, *each.ask_approval.operations))
-    if any(each.hand_over.receiver in members for each in every):
+    members = {author.partition("/")[0] for author in authors}
+    findings = []
+    every = (
+        it for operation in operations for it in (operation, *operation.ask_approval.operations)
+    )
+    if any(operation.hand_over.receiver in members for operation in every):
         why = "they are checked only when a receiver approves an offer"
         findings.append(Finding("NOT_CHECKED", _UNCHECKED.format(why)))
-    numbers = sorted({each.approve.approval for each in operations if each.HasField("approve")})
+    numbers = sorted(
+        {operation.approve.approval for operation in operations if operation.HasField("approve")}
+    )
     if numbers[_POSTED_MAX:]:
         text = f"Only {_POSTED_MAX} of its approvals were checked for open alarms."
         findings.append(Finding("NOT_CHECKED", text))
@@ -349,7 +364,9 @@ def _check_both(
     for member in takers:
         findings += _check_mirror(view, number, member, seen)
         findings += check_seen(operations, [*conditions.values()], member, seen and seen.height)
-    if any(it.receiver in takers and it.twin_id not in conditions for it in moves_in(operations)):
+    if any(
+        move.receiver in takers and move.twin_id not in conditions for move in moves_in(operations)
+    ):
         why = "the node did not answer, or you may not see them"
         findings.append(Finding("NOT_CHECKED", _UNCHECKED.format(why)))
     return findings

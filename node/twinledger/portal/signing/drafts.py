@@ -31,7 +31,9 @@ class Draft:
 
     @property
     def _is_correction(self) -> bool:
-        return [each.WhichOneof("kind") for each in self.plan.operations] == ["correct_samples"]
+        return [operation.WhichOneof("kind") for operation in self.plan.operations] == [
+            "correct_samples"
+        ]
 
     def confirmed(self, transaction: Sequence[Operation]) -> list[Operation]:
         """Returns a transaction of the action in the form that was confirmed.
@@ -40,10 +42,12 @@ class Draft:
             LedgerError: CONFIRMATION_OUTDATED if the action now comes to other operations.
         """
         given = deciding(transaction)
-        if [it.commit_segment.corrects for it in given] == [True] and self._is_correction:
+        if [operation.commit_segment.corrects for operation in given] == [
+            True
+        ] and self._is_correction:
             return given  # of a private sample: the action's values are in the segment
         if has_segment(self.plan.operations):  # its bindings are sent first, on their own
-            if any(_fixed(each) not in self.plan.operations for each in given):
+            if any(_fixed(operation) not in self.plan.operations for operation in given):
                 raise LedgerError(Code.CONFIRMATION_OUTDATED)
             return given
         if [*map(_fixed, given)] == [*map(_fixed, self.plan.operations)]:
@@ -51,7 +55,7 @@ class Draft:
         if [*map(_fixed, given)] != [*map(_fixed, self.plan.meant)]:
             raise LedgerError(Code.CONFIRMATION_OUTDATED)
         forms = zip(given, self.plan.meant, self.plan.operations, strict=True)
-        recounts = [each for each in transaction if each.HasField("recount_samples")]
+        recounts = [operation for operation in transaction if operation.HasField("recount_samples")]
         return recounts + [
             own if own != meant or meant == final else final for own, meant, final in forms
         ]
@@ -59,7 +63,7 @@ class Draft:
 
 def deciding(transaction: Sequence[Operation]) -> list[Operation]:
     """Returns all operations but recounts, which only prepare a correction and may be repeated."""
-    return [each for each in transaction if not each.HasField("recount_samples")]
+    return [operation for operation in transaction if not operation.HasField("recount_samples")]
 
 
 def _fixed(operation: Operation) -> Operation:
@@ -71,7 +75,10 @@ def _fixed(operation: Operation) -> Operation:
             each.put_content.ClearField("commitment")
         if each.HasField("commit_segment"):
             segment = each.commit_segment
-            segment.root, segment.file, segment.hours, segment.as_of = b"", b"", 0, 0
+            segment.root = b""
+            segment.file = b""
+            segment.hours = 0
+            segment.as_of = 0
         if each.HasField("send_command"):
             each.send_command.ClearField("deadline_us")
     return copy

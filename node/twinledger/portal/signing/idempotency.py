@@ -112,7 +112,8 @@ class Store:
 
     def __init__(self, folder: Path, clock_s: Callable[[], float] = time.time) -> None:
         """Opens or makes the file; raises CONFIG_INVALID if it cannot be used."""
-        path, self._clock_s = folder / FILE_NAME, clock_s
+        path = folder / FILE_NAME
+        self._clock_s = clock_s
         with errors_naming(path), suppress(FileExistsError):
             durable.create(path, b"", 0o600)
         self._writing = _open(path)
@@ -164,10 +165,12 @@ class Store:
         """Returns some transactions with their rows. Repeated calls go round the file."""
         query = "SELECT rowid, length(signed) FROM requests WHERE rowid > ? ORDER BY rowid LIMIT ?"
         after = last = self._listed
-        sizes, size = self._rows(query, after, _LISTED_AT_ONCE), 0
+        sizes = self._rows(query, after, _LISTED_AT_ONCE)
+        size = 0
         for row, each in sizes:
             if size < _LISTED_BYTES_MAX:
-                last, size = row, size + (each or 0)
+                last = row
+                size = size + (each or 0)
         self._listed = last if size >= _LISTED_BYTES_MAX or len(sizes) == _LISTED_AT_ONCE else 0
         query = """SELECT rowid, signed FROM requests WHERE rowid > ? AND rowid <= ?
             AND length(fingerprint) >= ? AND signed IS NOT NULL"""
@@ -176,7 +179,10 @@ class Store:
     async def destroy_fingerprints(self, transactions: Sequence[tuple[int, bytes]]) -> None:
         """Overwrites the requests' hashes of some `next_transactions`. That of the route stays."""
         await asyncio.gather(
-            *(self._write((_BLANK, (_HASH_BYTES, *each, _HASH_BYTES))) for each in transactions)
+            *(
+                self._write((_BLANK, (_HASH_BYTES, *transaction, _HASH_BYTES)))
+                for transaction in transactions
+            )
         )
 
     async def close(self) -> None:
@@ -202,12 +208,13 @@ class Store:
 
     async def _flush(self) -> None:
         while self._waiting:
-            waiting, self._waiting = self._waiting, []
+            waiting = self._waiting
+            self._waiting = []
             # The statement of a cancelled caller must not overtake a later lookup of its key.
             statements = [statement for statement, done in waiting if not done.cancelled()]
             loop = asyncio.get_running_loop()
             failure = await loop.run_in_executor(self._thread, self._commit, statements)
-            for done in (each for _, each in waiting if not each.cancelled()):
+            for done in (future for _, future in waiting if not future.cancelled()):
                 if failure:
                     done.set_exception(_unavailable(failure))
                 else:

@@ -113,7 +113,8 @@ class Imports:
                     detail = f"the plan took more than {PLANNING_S:g} s"
                     raise LedgerError(Code.REQUEST_TIMEOUT, detail) from None
         _log("read", actor, plan)
-        bare, quoted = replace(plan, _work=None), _compared(plan) if plan.conflicts else []
+        bare = replace(plan, _work=None)
+        quoted = _compared(plan) if plan.conflicts else []
         planned = Planned(actor.identity, actor.account, bare, _obstacle(plan), quoted)
         self._make_room(actor.account)
         self._waiting[planned] = plan

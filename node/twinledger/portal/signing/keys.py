@@ -75,7 +75,8 @@ class Keys:
         Raises:
             LedgerError: ADMIN_KEY_REFUSED or NO_SIGNING_KEY.
         """
-        name, file = record.identity, self.file_of(record.identity)
+        name = record.identity
+        file = self.file_of(record.identity)
         if record.role is Role.ADMIN and not (self.is_trial or name in self.admins):
             raise LedgerError(Code.ADMIN_KEY_REFUSED, name)
         try:

@@ -139,7 +139,7 @@ class Lookups:
         """Returns those of a twin's paths that an identity may not read."""
 
         def query(view: View) -> set[str]:
-            return {each for each in paths if not view.visibility.reads(TwinId(twin_id), each)}
+            return {path for path in paths if not view.visibility.reads(TwinId(twin_id), path)}
 
         return await self._mirror.ask(identity, query)
 
@@ -148,7 +148,8 @@ class Lookups:
         return self._turns.setdefault(twin_id, asyncio.Lock())
 
     async def _catch_up(self, _items: list[None]) -> bool:
-        follower, began_s = self._mirror.follower, time.monotonic()
+        follower = self._mirror.follower
+        began_s = time.monotonic()
         self._asked_at_s = began_s
         with suppress(LedgerError, TimeoutError):
             async with asyncio.timeout(FOLLOWING_S):
@@ -167,7 +168,8 @@ def _standing(
 ) -> Standing:
     if (twin := find_twin(view.state, twin_id)) is None:
         return Standing({}, may_write=False)
-    access, paths = view.visibility.access(twin), set(named)
+    access = view.visibility.access(twin)
+    paths = set(named)
 
     def writes(path: str) -> bool:
         return access.decide(view.reader, Permission.WRITE, path).allowed

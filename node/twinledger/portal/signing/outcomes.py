@@ -88,12 +88,16 @@ def is_erased(view: View, signed: bytes) -> bool:
     body = transaction_pb2.SignedTransaction.FromString(signed).body
     transaction = transaction_pb2.TransactionBody.FromString(body)
     operations = transaction.operations
-    for put in (it.put_content for it in operations if it.HasField("put_content")):
+    for put in (
+        operation.put_content for operation in operations if operation.HasField("put_content")
+    ):
         if content := find_content(view.state, put.twin_id, put.path):
             holder = content.holder(member_of(IdentityName(transaction.authors[0].identity)))
             if content.erased_through > put.erased_through or (holder and not holder.since):
                 return True
-    for segment in (it.commit_segment for it in operations if it.HasField("commit_segment")):
+    for segment in (
+        operation.commit_segment for operation in operations if operation.HasField("commit_segment")
+    ):
         key = key_range(segment.root)[1]  # it has one series of one owner
         if named := view.once((is_erased, key), partial(find_binding, view.state, key)):
             first_day = first_kept_day(named[2].keep_days, view.visibility.time_us)

@@ -107,7 +107,9 @@ class _ActorSender(Sender):
     ) -> None:
         """`journal` stores that transaction before it is sent."""
         super().__init__(session_of(ledger), like=sender_of(ledger))
-        self._actor, self._journal, self._confirmed = actor, journal, confirmed
+        self._actor = actor
+        self._journal = journal
+        self._confirmed = confirmed
         self._ledger = ledger
         self.transaction: SignedTransaction | None = None
 
@@ -173,7 +175,8 @@ class Signer:
         async with self._lent(actor, signs=False) as ledger:
             with redirected(warnings.setdefault), consenting(*action.consent):
                 meant = tuple(deciding(await action.build(ledger, True)))
-                plan, simulation = WritePlan(meant), None
+                plan = WritePlan(meant)
+                simulation = None
                 if action.trial is None and not has_segment(meant):
                     plan = await ledger.plan(*meant)
                     simulation = await _simulated(ledger, plan)
@@ -268,7 +271,8 @@ class Signer:
 
     async def forget_erased(self) -> None:
         """Destroys the hashes of some requests whose private values are erased or have expired."""
-        mirror, erased = self._mirror, []
+        mirror = self._mirror
+        erased = []
         if stored := self._store.next_transactions():
             with suppress(LedgerError):  # their turn comes again
                 erased = await mirror.ask(
@@ -285,7 +289,8 @@ class Signer:
     async def _act_once(
         self, actor: Actor, action: Action, ledger: Ledger, once: Idempotency, draft: Draft | None
     ) -> Result:
-        name, height = once.name(actor.identity), self._mirror.follower.progress.height or 0
+        name = once.name(actor.identity)
+        height = self._mirror.follower.progress.height or 0
         journal = RequestJournal(self._store, name, once.fingerprint, height)
         try:
             return await _act(action, ledger, _ActorSender(ledger, actor, draft, journal))
@@ -295,7 +300,8 @@ class Signer:
 
 
 async def _act(action: Action, client: Ledger, sender: _ActorSender) -> Result:
-    ledger, warnings = with_sender(client, sender), dict[Finding, None]()
+    ledger = with_sender(client, sender)
+    warnings = dict[Finding, None]()
     with redirected(warnings.setdefault), consenting(*action.consent):
         try:
             if action.send:

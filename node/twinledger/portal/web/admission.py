@@ -208,7 +208,8 @@ class Admission:
         """Returns what the files now say of a login, or raises why a template cannot give it."""
         if not name.startswith(SSO_PREFIX):
             return self._all_logins().get(name)
-        name, sso = name.removeprefix(SSO_PREFIX), self.sso.get()
+        name = name.removeprefix(SSO_PREFIX)
+        sso = self.sso.get()
         if not (sso and (grant := sso.grant_again(name, credential, self._taken_identities()))):
             return None
         if grant.mapping.is_template:  # then the name alone must not make an admin
@@ -228,7 +229,8 @@ class Admission:
         return self._logins_of_turn[0]
 
     def _taken_identities(self) -> Taken:
-        own, logins = self._mirror.follower.identity, self._logins.all().values()
+        own = self._mirror.follower.identity
+        logins = self._logins.all().values()
         signing = {login.identity for login in logins if login.signs}
         return Taken({own, *(login.identity for login in logins)}, signing)
 
@@ -262,7 +264,8 @@ class Admission:
         return principal
 
     async def _by_token(self, text: str, path: str) -> Principal:
-        token, follower = ReadToken.parse(_token_bytes(text)), self._mirror.follower
+        token = ReadToken.parse(_token_bytes(text))
+        follower = self._mirror.follower
         # It must name a node of this member, so that no other member's mirror can pass it on.
         is_ours = names.is_node_of(token.node, self._mirror.member)
         method = TILES_METHOD if path.startswith(f"{TILES_METHOD}/") else MIRROR_METHOD

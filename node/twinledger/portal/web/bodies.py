@@ -57,7 +57,7 @@ def entity_tags(header: str) -> list[str]:
     `-gzip`. These marks are taken off, because our tags name the content in any coding.
     """
     tags = _TAG.findall(header) if _TAGS.fullmatch(header) else []
-    return [_CODING.sub("", each) for each in tags]
+    return [_CODING.sub("", tag) for tag in tags]
 
 
 def weight(header: str, wanted: str) -> float:

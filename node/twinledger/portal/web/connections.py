@@ -83,13 +83,17 @@ class Listener(socket.socket):
         """Accepts a connection. If there is no room, closes it and raises BlockingIOError."""
         accepted, address = super().accept()
         new = _Connection(accepted, address[:2], self._open)
-        rivals = [each for each in self._open.values() if each.network == new.network]
+        rivals = [
+            connection for connection in self._open.values() if connection.network == new.network
+        ]
         # Through a proxy everybody comes from loopback.
         if new.network == _LOOPBACK or len(rivals) <= CONNECTIONS_OF_AN_ADDRESS_MAX:
             if len(self._open) <= CONNECTIONS_MAX:
                 return new, address
             rivals = list(self._open.values())
-        oldest = min((each for each in rivals if not each.requests), key=lambda c: c.idle_since_s)
+        oldest = min(
+            (rival for rival in rivals if not rival.requests), key=lambda c: c.idle_since_s
+        )
         if oldest is new:
             new.close()
             raise BlockingIOError

@@ -104,7 +104,8 @@ class Entrance:
 
     async def _log_in(self, request: Request) -> Response:
         fields = dict(parse_qsl((await request.body()).decode(errors="replace")))
-        name, target = fields.get("name", "").strip(), fields.get("next", "")
+        name = fields.get("name", "").strip()
+        target = fields.get("next", "")
         try:
             login = await self._admission.log_in(request, name, fields.get("password", ""))
         except LedgerError as error:
@@ -115,7 +116,8 @@ class Entrance:
 
     async def _go_to_provider(self, request: Request, flow: Flow) -> Response:
         target = own_target(request.query_params.get("next", ""))
-        address, ask_again = self._admission.address_of(request), bool(_cookie(request, _LEFT))
+        address = self._admission.address_of(request)
+        ask_again = bool(_cookie(request, _LEFT))
         try:
             url, ticket = await flow.begin(self._sso(), address, target, ask_again=ask_again)
         except LedgerError as error:
@@ -125,7 +127,8 @@ class Entrance:
         return response
 
     async def _come_from_provider(self, request: Request, flow: Flow) -> Response:
-        ticket, address = _cookie(request, _TICKET), self._admission.address_of(request)
+        ticket = _cookie(request, _TICKET)
+        address = self._admission.address_of(request)
         try:
             configuration = self._sso()
             person = await flow.finish(configuration, address, ticket, request.query_params)
@@ -171,11 +174,16 @@ class Entrance:
     def _form(
         self, request: Request, target: str, name: str = "", error: LedgerError | None = None
     ) -> Response:
-        status, headers, problem, button = HTTPStatus.OK, {}, "", ""
+        status = HTTPStatus.OK
+        headers = {}
+        problem = ""
+        button = ""
         if error is not None:
             access_log.note(request.scope, code=error.code)
-            status, headers = errors.status_of(error), errors.retry_header(error)
-            message, next_step = html.escape(error.message), html.escape(error.next_step)
+            status = errors.status_of(error)
+            headers = errors.retry_header(error)
+            message = html.escape(error.message)
+            next_step = html.escape(error.next_step)
             problem = f'<p id="problem" role="alert"><b>{message}</b> {next_step}</p>'
         if sso := self._admission.sso.get():
             # A link, because the page's policy lets no form lead to another site.
@@ -232,7 +240,8 @@ def set_cookie(
 ) -> None:
     """Sets one of this mirror's cookies, which no script can read."""
     # Lax and not Strict, so that a link from a dashboard opens without another login.
-    name, secure = cookie_name(request, purpose), is_encrypted(request)
+    name = cookie_name(request, purpose)
+    secure = is_encrypted(request)
     path = prefix_of(request) or "/"
     response.set_cookie(
         name, value, lifetime_s, path=path, secure=secure, httponly=True, samesite="lax"

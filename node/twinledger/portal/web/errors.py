@@ -109,7 +109,8 @@ def _body_at(path: str, error: LedgerError) -> object:
 
 def error_response(error: LedgerError, path: str = "") -> Response:
     """Returns the answer that reports an error to a request for a path."""
-    status, headers = status_of(error), retry_header(error)
+    status = status_of(error)
+    headers = retry_header(error)
     if status is HTTPStatus.UNAUTHORIZED:
         headers["WWW-Authenticate"] = _CHALLENGE
     return JSONResponse(_body_at(path, error), status, headers)
@@ -143,7 +144,8 @@ async def _not_routed(request: HTTPConnection, error: HTTPException) -> Response
         return error_response(error.__cause__, path)
     if error.status_code == HTTPStatus.NOT_FOUND:
         return error_response(LedgerError(Code.URL_NOT_FOUND), path)
-    detail, headers = error.detail, dict(error.headers or {})
+    detail = error.detail
+    headers = dict(error.headers or {})
     if error.status_code == HTTPStatus.METHOD_NOT_ALLOWED:
         detail = f"this address takes no {request.scope['method']}; {API_PREFIX} lists all routes"
         if is_for_api(request.scope):

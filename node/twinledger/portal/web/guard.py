@@ -53,7 +53,9 @@ class Guard:
     def __init__(
         self, app: ASGIApp, mirror: Mirror, settings: Settings, signer: Signer | None
     ) -> None:
-        self.app, self._mirror, self._signer = app, mirror, signer
+        self.app = app
+        self._mirror = mirror
+        self._signer = signer
         self._admission = Admission(mirror, settings, signer)
         self._entrance = entrance.Entrance(self._admission, settings)
         self._requests = TokenBucket(*REQUESTS_OF_AN_ACCOUNT)
@@ -148,7 +150,8 @@ class Guard:
         if principal.credential is None:  # the mirror's owner has no limits
             yield
             return
-        account, signs = principal.account, principal.may_sign and self._signer is not None
+        account = principal.account
+        signs = principal.may_sign and self._signer is not None
         is_write = signs and origins.is_for_api(scope) and scope["method"] not in ("GET", "HEAD")
         if is_write:
             bucket, open_max = self._writes, OPEN_WRITES_OF_AN_ACCOUNT_MAX
@@ -208,7 +211,9 @@ class _Answer:
     """The answer to one request. It adds the headers, and knows whether it has begun."""
 
     def __init__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        self._scope, self._receive, self._send = scope, receive, send
+        self._scope = scope
+        self._receive = receive
+        self._send = send
         self._begun = False
 
     async def send(self, message: Message) -> None:
@@ -264,7 +269,9 @@ def _bounded_body(
     too_large = LedgerError(Code.TOO_LARGE, f"a body has at most {bytes_max} bytes")
     if int(request.headers.get("content-length", "0")) > bytes_max:
         raise too_large
-    received, deadline_s, complete = 0, None, False
+    received = 0
+    deadline_s = None
+    complete = False
 
     async def bounded() -> Message:
         nonlocal received, deadline_s, complete

@@ -24,7 +24,9 @@ class TokenBucket:
     """A token bucket for each key: `burst` turns at once, and then one every `interval_s`."""
 
     def __init__(self, burst: int, interval_s: float, clock_s: Clock = time.monotonic) -> None:
-        self._burst, self._interval_s, self._clock_s = burst, interval_s, clock_s
+        self._burst = burst
+        self._interval_s = interval_s
+        self._clock_s = clock_s
         self._full_at_s: FIFOCache[Hashable, float] = recent()
 
     def wait_s(self, key: Hashable) -> float:

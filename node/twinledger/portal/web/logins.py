@@ -188,7 +188,8 @@ def _parsed(raw: bytes) -> dict[str, Login]:
         if not (_NAME.fullmatch(name) and _HASH.fullmatch(entry["password_hash"])):
             raise ValueError(name)
         identity = names.identity(entry["identity"])
-        signs, expires_at_us = entry.get("signs", False), entry.get("expires_at_us", 0)
+        signs = entry.get("signs", False)
+        expires_at_us = entry.get("expires_at_us", 0)
         if not (isinstance(signs, bool) and isinstance(expires_at_us, int)):
             raise TypeError(name)
         logins[name] = Login(name, identity, entry["password_hash"].encode(), signs, expires_at_us)

@@ -66,7 +66,9 @@ class CurrentFile[Content]:
 
     def __init__(self, path: Path | None, read: Callable[[Path], Content], outcome: str) -> None:
         """`outcome` says in the log what follows while `read` refuses the file."""
-        self._path, self._read, self._outcome = path, read, outcome
+        self._path = path
+        self._read = read
+        self._outcome = outcome
         self._problem: str | None = None
 
     def get(self) -> Content | None:
@@ -97,7 +99,8 @@ def _text(path: Path, raw: bytes) -> str:
 def _has_private_group(status: os.stat_result) -> bool:
     """Returns whether a file's group is only its owner. Ubuntu makes such files with mode 0664."""
     try:
-        group, owner = grp.getgrgid(status.st_gid), pwd.getpwuid(status.st_uid).pw_name
+        group = grp.getgrgid(status.st_gid)
+        owner = pwd.getpwuid(status.st_uid).pw_name
     except KeyError:
         return False
     return {group.gr_name, *group.gr_mem} == {owner}

@@ -28,7 +28,7 @@ def require_own_socket(request: HTTPConnection, principal: Principal) -> None:
         return
     sockets = map(core.sio.environ.get, request.query_params.getlist("sid"))
     pages = map(Client.instances.get, request.query_params.getlist("client_id"))
-    owners = [principal_in(each["asgi.scope"]) for each in sockets if each is not None]
+    owners = [principal_in(socket["asgi.scope"]) for socket in sockets if socket is not None]
     owners += [_owner(page) for page in pages if page is not None]
     if any(owner != principal for owner in owners):
         raise LedgerError(Code.ACCESS_DENIED, "the page belongs to another session")

@@ -65,10 +65,13 @@ class Passwords:
         ]
         if not familiar:
             counts += [(self._addresses, address), (self._names, self._digest(name))]
-        attempt, flight = self._digest(name, password, login), self._flights[familiar]
+        attempt = self._digest(name, password, login)
+        flight = self._flights[familiar]
         piece = attempt, address
         # Also the right password waits: or else a throttled guesser would still be told of a hit.
-        if piece not in flight and (wait_s := max(each.wait_s(key) for each, key in counts)):
+        if piece not in flight and (
+            wait_s := max(token_bucket.wait_s(key) for token_bucket, key in counts)
+        ):
             raise LedgerError(Code.LOGIN_THROTTLED, retry_after_us=int(wait_s * 1e6) + 1)
         if login is None or attempt not in self._right:
             counts = [] if piece in flight else counts

@@ -64,7 +64,9 @@ class PublicUrl:
         parts = _FORM.fullmatch(text)
         if parts is None or int(parts["port"] or 0) > _PORT_MAX:
             return None
-        scheme, name, port = parts["scheme"].lower(), parts["name"].lower(), parts["port"]
+        scheme = parts["scheme"].lower()
+        name = parts["name"].lower()
+        port = parts["port"]
         host = name if port in (None, _DEFAULT_PORTS[scheme]) else f"{name}:{port}"
         return cls(scheme, host, parts["prefix"])
 

@@ -39,9 +39,14 @@ class Sessions:
 
     def start(self, principal: Principal) -> str:
         """Starts a session and returns its cookie. Beyond the limit, ends the least used one."""
-        now_s, cookie = self._clock_s(), secrets.token_urlsafe(32)
-        self._open = {key: each for key, each in self._open.items() if not each.is_over(now_s)}
-        own = [key for key, each in self._open.items() if each.principal.login == principal.login]
+        now_s = self._clock_s()
+        cookie = secrets.token_urlsafe(32)
+        self._open = {
+            key: session for key, session in self._open.items() if not session.is_over(now_s)
+        }
+        own = [
+            key for key, session in self._open.items() if session.principal.login == principal.login
+        ]
         if len(own) >= SESSIONS_OF_A_LOGIN_MAX:
             self.end(min(own, key=lambda key: self._open[key].used_s))
         elif len(self._open) >= KEYS_MAX:  # no file limits the people of a single sign-on
@@ -52,7 +57,8 @@ class Sessions:
 
     def use(self, key: bytes) -> Principal | None:
         """Returns the principal of a session, or None if the session is unknown or over."""
-        session, now_s = self._open.get(key), self._clock_s()
+        session = self._open.get(key)
+        now_s = self._clock_s()
         if session is None or session.is_over(now_s):
             return None
         session.used_s = now_s

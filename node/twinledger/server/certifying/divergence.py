@@ -106,7 +106,8 @@ class DivergenceFinder:
         return answer.block
 
     async def _difference(self, peer: Peer, height: int, block: Block) -> str:
-        certified, own = BlockHeader.decode(block.header), self.chain.header(height)
+        certified = BlockHeader.decode(block.header)
+        own = self.chain.header(height)
         own_block = self.chain.block(height)
         if certified.transactions_root != own.transactions_root:
             return "its transactions differ: this node was given another block"
@@ -140,7 +141,8 @@ def _receipts_difference(
         raise LedgerError(Code.PROOF_INVALID, "the receipts are not those of the block")
     for own, other in zip(own_block.receipts, receipts, strict=True):
         if own != other:
-            mine, theirs = Receipt.decode(own), Receipt.decode(other)
+            mine = Receipt.decode(own)
+            theirs = Receipt.decode(other)
             # The receipt of a transaction that did not count has no id.
             transaction_id = (mine.transaction_id or theirs.transaction_id).hex()
             outcomes = f"{_describe_receipt(mine)} here, {_describe_receipt(theirs)} certified"
@@ -197,7 +199,8 @@ def state_difference(
         return _twin_difference(trees, key, own, value, certified, header.height)
     if own == value:
         return None
-    ours, theirs = _describe_value(own), _describe_value(value)
+    ours = _describe_value(own)
+    theirs = _describe_value(value)
     return f"'{key.decode(errors='replace')}' is {ours} here, {theirs} certified"
 
 
@@ -232,7 +235,8 @@ def _leaf_difference(noun: str, own: TwinLeaf | None, certified: TwinLeaf | None
         written_by = _transaction_id_of(here or there)
     else:
         written_by = f"{_transaction_id_of(here)} here, {_transaction_id_of(there)} certified"
-    ours, theirs = _describe_record(noun, here), _describe_record(noun, there)
+    ours = _describe_record(noun, here)
+    theirs = _describe_record(noun, there)
     return f"{ours} here, {theirs} certified, written by transaction {written_by}"
 
 

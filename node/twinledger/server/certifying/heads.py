@@ -280,7 +280,8 @@ class Heads:
     def _next_batch(self) -> tuple[Checkpoint, ...]:
         if not self.signs:
             return ()
-        signing, durable = self.keeper.signing, self.stores.log.last_index() + 1
+        signing = self.keeper.signing
+        durable = self.stores.log.last_index() + 1
         batch = signing.batch(durable, self.keeper.gathering.barrier)
         again, self._should_sign_again = self._should_sign_again, False
         return batch or (signing.again(durable) if again else ())
@@ -289,7 +290,8 @@ class Heads:
         """Writes the signing mark of the newest head, and only then signs the batch."""
         if self.witness.mark is None:
             return []
-        newest, now = batch[-1], self.network.transport.clock.real_us() // 1_000_000
+        newest = batch[-1]
+        now = self.network.transport.clock.real_us() // 1_000_000
         key = self.witness.signer.public_key
         self.stores.log.note_signed(newest.size)
         self.witness.mark.advance(SignedMark(key, newest.origin, newest.size, newest.root, now))
@@ -297,7 +299,8 @@ class Heads:
 
     async def _distribute(self, cosigned: Cosigned) -> None:
         findings = self.keeper.signed(cosigned, self.witness.signer.public_key)
-        self._newest, self._was_idle = SignedHead(*cosigned[-1]), False
+        self._newest = SignedHead(*cosigned[-1])
+        self._was_idle = False
         messages = [encode_head(SignedHead(*pair)) for pair in cosigned]
         for peer in self._recipients([head.size for head, _ in cosigned]):
             peer.cosign(messages)
@@ -306,7 +309,9 @@ class Heads:
 
     def _recipients(self, sizes: Sequence[int]) -> list[Peer]:
         """Returns the peers that get this node's cosignatures of heads of these sizes."""
-        peers, leader, now_s = self.network.transport.peers, self.network.leader(), time.monotonic()
+        peers = self.network.transport.peers
+        leader = self.network.leader()
+        now_s = time.monotonic()
         # For the head of a change of the witnesses, every node wants all signatures.
         change = any(map(self.keeper.gathering.is_change, sizes))
         if leader is None or change or self._bypasses_leader or not self._uses_leader:

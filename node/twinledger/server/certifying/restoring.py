@@ -29,7 +29,8 @@ def restore_keeper(resources: Resources, now_us: Callable[[], int]) -> HeadKeepe
     Raises:
         LedgerError: DIVERGED.
     """
-    stores, consortium = resources.stores, load_consortium(resources.stores.chain)
+    stores = resources.stores
+    consortium = load_consortium(resources.stores.chain)
     origin = origin_of(resources.folder.chain_id, consortium.epoch)
     own = OwnHeads(origin, stores.chain.trees, (stores.chain.applied_height or 0) + 1)
     mark = stores.head_mark.mark if stores.head_mark is not None else None

@@ -55,7 +55,8 @@ def require_offer(
 
 
 def _require_put(state: CountedState, staged: Staged, author: IdentityRecord, now_us: int) -> None:
-    reference, consortium = staged.reference, load_consortium(state)
+    reference = staged.reference
+    consortium = load_consortium(state)
     require_expiry(staged.expires_at_us, now_us)
     path = content_path(reference.path, consortium.limits.max_path_depth)
     readers = read_readers(staged.readers)

@@ -59,7 +59,8 @@ class Eraser:
         The state is read before the items are listed. An item that is begun later was permitted
         by that state or a newer one, so a tidy diff is a true confirmation.
         """
-        damaged, store = frozenset(self._held.damaged), self._holdings.store
+        damaged = frozenset(self._held.damaged)
+        store = self._holdings.store
 
         def compare(state: ChainReader) -> StoreDiff:
             lift_limits()  # or a path with enough versions could never be erased

@@ -93,7 +93,8 @@ class Fetcher:
             LedgerError: CONTENT_LOST, CONTENT_UNAVAILABLE or CONTENT_MISMATCH, with each holder's
                 reason; or this node's own fault, such as CONTENT_QUOTA.
         """
-        holdings, reasons = self.holdings, dict[MemberName, Code]()
+        holdings = self.holdings
+        reasons = dict[MemberName, Code]()
         listing = await holdings.run(reference.member, holdings.store.find, reference)
         if listing is not None and listing.complete and reference not in self.held.damaged:
             return
@@ -190,7 +191,8 @@ class Fetcher:
         self, copying: Copying, item: Item | None, damaged: list[int]
     ) -> Item | None:
         """Returns the item with all its chunks; None if the holder's turn has ended before."""
-        copying.began_s, copying.messages = time.monotonic(), 0
+        copying.began_s = time.monotonic()
+        copying.messages = 0
         holdings, reference = self.holdings, copying.reference
         first = damaged[0] if damaged else copying.chunks
         read = ReadContentRequest(
@@ -202,7 +204,9 @@ class Fetcher:
             header = await self._next(copying, parts, "header")
             if item is None:
                 item = await self._store(copying, self._begin, copying, header)
-            count, had, to_mend = item.header.chunk_count, copying.chunks, set(damaged)
+            count = item.header.chunk_count
+            had = copying.chunks
+            to_mend = set(damaged)
             for index in range(first, damaged[-1] + 1 if damaged and had == count else count):
                 if index > first and copying.slow and time.monotonic() - copying.began_s > TURN_S:
                     return None

@@ -176,7 +176,8 @@ class ContentPolicy:
                 return False
             return True
 
-        newest, older = diff.missing[:1], diff.missing[1:]
+        newest = diff.missing[:1]
+        older = diff.missing[1:]
         arrived = await fetch_missing(newest, fetch) + await fetch_missing(older, fetch)
         lacking = diff.missing_count - arrived
         shortfall = None
@@ -260,7 +261,8 @@ class ContentPolicy:
 
     def collects_from(self, path: TwinPath, member: MemberName, state: ChainReader) -> bool:
         """The path's holders and the twin's owner collect from the members that were asked."""
-        content, twin = find_content(state, *path), find_twin(state, path.twin_id)
+        content = find_content(state, *path)
+        twin = find_twin(state, path.twin_id)
         if content is None or twin is None:
             return False
         own = self._holdings.member
@@ -338,14 +340,16 @@ def _changes(
     keys: list[bytes], member: str, state: ChainReader
 ) -> tuple[list[Content], list[Reference]]:
     """Returns the records at written keys, and the new versions that a member should have."""
-    contents, new_versions = list[Content](), list[Reference]()
+    contents = list[Content]()
+    new_versions = list[Reference]()
     for key in keys:
         if key.startswith(CONTENTS):
             if content := find_content(state, *split_content_key(key)):
                 contents.append(content)
             continue
         twin_id, path = part_of_version(key.removeprefix(CONTENT_VERSIONS).decode())
-        content, raw = find_content(state, twin_id, path), state.get(key)
+        content = find_content(state, twin_id, path)
+        raw = state.get(key)
         version = None if raw is None else ContentVersion.decode(raw)
         if content and version and may_hold(content, member, version.number):
             commitment = bytes.fromhex(key.rpartition(b"#")[2].decode())

@@ -60,7 +60,8 @@ def fate_of(
     state: StateView, content: Content | None, item: Listing, member: str, now_us: int
 ) -> Fate:
     """Returns the verdict on an item. UNWANTED holds only if it was listed before `state`."""
-    version, staged = find_version(state, item.reference), item.staged
+    version = find_version(state, item.reference)
+    staged = item.staged
     if content is not None and version is not None:
         if version.number < content.erased_through:
             return Fate.ERASED
@@ -120,7 +121,9 @@ class StoreDiff:
                 due[fate].append(item)
             if len(due[Fate.ERASED]) == DUE_MAX:
                 break
-        holds, count, newest = 0, 0, list[tuple[int, Reference]]()
+        holds = 0
+        count = 0
+        newest = list[tuple[int, Reference]]()
         for number, reference in _due_versions(state, content, member) if content else ():
             if is_intact(reference):
                 holds = max(holds, number)

@@ -51,7 +51,9 @@ class Activity:
         used_s = self.cpu_s()
         for _ in range(GLANCES_MAX):
             self.sleep(GLANCE_EVERY_S)
-            previous_s, used_s = used_s, self.cpu_s()
-            previous, self._files = self._files, self.files()
+            previous_s = used_s
+            used_s = self.cpu_s()
+            previous = self._files
+            self._files = self.files()
             if self._closed or self._files != previous or used_s - previous_s > BUSY_S:
                 return

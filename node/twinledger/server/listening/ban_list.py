@@ -97,7 +97,8 @@ def keep_out(listening: socket.socket, networks: Iterable[bytes]) -> None:
 
 def _program(networks: Iterable[bytes]) -> list[Instruction]:
     """Returns the packet filter. It passes packets of open connections, which inherit it."""
-    ipv4, ipv6 = list[Instruction](), list[Instruction]()
+    ipv4 = list[Instruction]()
+    ipv6 = list[Instruction]()
     for network in networks:
         first, *rest = (each for (each,) in struct.iter_unpack("!I", network))
         if not rest:

@@ -226,12 +226,12 @@ def surplus(
     `known` are the peers with an admitted call. Their connections are closed only if they alone
     nearly fill the port, and then only the newest ones beyond their address's share.
     """
-    unauthenticated = [each for each in connections if each.peer not in known]
-    trusted = [each for each in connections if each.peer in known]
+    unauthenticated = [connection for connection in connections if connection.peer not in known]
+    trusted = [connection for connection in connections if connection.peer in known]
     room = max(port.calm - len(trusted), port.for_unauthenticated)
     oldest_last = sorted(_numbered(reversed(unauthenticated)), key=lambda each: each[0])
-    ended = [each for _, each in oldest_last[room:]]
-    beyond = [each for number, each in _numbered(trusted) if number >= port.of_address]
+    ended = [connection for _, connection in oldest_last[room:]]
+    beyond = [connection for number, connection in _numbered(trusted) if number >= port.of_address]
     over = min(len(beyond), max(0, len(trusted) - port.calm))
     return ended + beyond[len(beyond) - over :]
 
@@ -239,9 +239,9 @@ def surplus(
 def _numbered(connections: Iterable[Connection]) -> Iterable[tuple[int, Connection]]:
     """Numbers the connections of each address from 0."""
     counts = Counter[bytes]()
-    for each in connections:
-        yield counts[each.network], each
-        counts[each.network] += 1
+    for connection in connections:
+        yield counts[connection.network], connection
+        counts[connection.network] += 1
 
 
 @dataclass(slots=True)
@@ -264,9 +264,11 @@ class Floods:
             {address: left for address, sum_ in self._sums.items() if (left := sum_ - drained) > 0}
         )
         grown = {each: count - self._of.get(each, 0) for each, count in extra.items()}
-        for each, more in grown.items():
-            sums[each.address] += more
-        self._of, self._sums, self._counted_s = extra, sums, now_s
+        for connection, more in grown.items():
+            sums[connection.address] += more
+        self._of = extra
+        self._sums = sums
+        self._counted_s = now_s
         return {
             each for each, more in grown.items() if more > 0 and sums[each.address] > EXTRA_BYTES
         }
@@ -292,7 +294,8 @@ class OpenConnections:
             OSError: no more files can be opened, and the lookup needs one.
         """
         began_s = time.thread_time()
-        files, known = count_files(), self._connections
+        files = count_files()
+        known = self._connections
         self._unlisted += 1
         # With as many files and the same sockets, a new one must have replaced an ordinary file.
         if (
@@ -304,7 +307,9 @@ class OpenConnections:
             now = dict.fromkeys(_open_sockets())
             remaining = {key: connection for key, connection in known.items() if key in now}
             fresh = {key: self._read(*key) for key in now if key not in remaining}
-            self._connections, self._files, self._unlisted = remaining | fresh, files, 0
+            self._connections = remaining | fresh
+            self._files = files
+            self._unlisted = 0
         self.took_s = time.thread_time() - began_s
         return [each for each in self._connections.values() if each is not None]
 
@@ -313,7 +318,10 @@ class OpenConnections:
     ) -> dict[Connection, int]:
         """Returns for each connection the received bytes that its peer's calls do not explain."""
         began_s = time.thread_time()
-        extra = {each: each.beside(of_calls.get(each.peer, 0)) for each in connections}
+        extra = {
+            connection: connection.beside(of_calls.get(connection.peer, 0))
+            for connection in connections
+        }
         self.took_s += time.thread_time() - began_s
         return extra
 
@@ -324,8 +332,10 @@ class OpenConnections:
             return None
         with suppress(OSError), sock:
             # Raises when it listens, or when the other end has gone.
-            here, there = sock.getsockname(), sock.getpeername()
-            host, peer = _host(here[0]), _host(there[0])
+            here = sock.getsockname()
+            there = sock.getpeername()
+            host = _host(here[0])
+            peer = _host(there[0])
             for port in self._ports:
                 if port.takes(host, here[1]):
                     written = _as_grpc(peer, there[1])
@@ -471,7 +481,8 @@ class ConnectionWatch:
             level = logging.WARNING if platform.is_linux() else logging.INFO
             logger.log(level, "the ports are not defended against floods: that needs Linux's /proc")
             return
-        connections, loop = OpenConnections(self.ports), asyncio.get_running_loop()
+        connections = OpenConnections(self.ports)
+        loop = asyncio.get_running_loop()
         suspects = set[Address]()
         # Use a separate thread, which never waits behind the requests of clients.
         with ThreadPoolExecutor(1, "connections") as thread, closing(self.activity):
@@ -489,8 +500,8 @@ class ConnectionWatch:
                     del self._known[peer]
                 flooding = self._floods.count(extra, time.monotonic())
                 # Act only the second time: calls may have arrived that are not admitted yet.
-                again = {each for each in flooding if each.address in suspects}
-                suspects = {each.address for each in flooding}
+                again = {connection for connection in flooding if connection.address in suspects}
+                suspects = {connection.address for connection in flooding}
                 if again:
                     # Look this up first: nothing is known of a connection once it is closed.
                     certificates = await loop.run_in_executor(thread, self._certificates, again)
@@ -498,7 +509,9 @@ class ConnectionWatch:
                 if again or self._kept_out or self._filter_failed:
                     await loop.run_in_executor(thread, self._keep_out)
                 ended = again | self._left_of_barred(current)
-                ended.update(each for port in self.ports for each in self._surplus(port, current))
+                ended.update(
+                    connection for port in self.ports for connection in self._surplus(port, current)
+                )
                 if ended:
                     await loop.run_in_executor(thread, _end_all, ended)
 
@@ -525,13 +538,17 @@ class ConnectionWatch:
         previous = set(self._known)
         current = connections.look(previous)
         extra = connections.beside_calls(current, self._known.copy())
-        return previous - {each.peer for each in current}, extra
+        return previous - {connection.peer for connection in current}, extra
 
     def _certificates(self, flooding: Iterable[Connection]) -> Mapping[str, bytes]:
         """Returns the certificates of flooding nodes. It is slow, so it skips barred addresses."""
         for_nodes = {port.name for port in self.ports if port.for_nodes}
-        fresh = [each for each in flooding if each.network not in self._kept_out.get(each.port, ())]
-        peers = {each.peer for each in fresh if each.port in for_nodes}
+        fresh = [
+            connection
+            for connection in flooding
+            if connection.network not in self._kept_out.get(connection.port, ())
+        ]
+        peers = {connection.peer for connection in fresh if connection.port in for_nodes}
         return certificates_of(peers) if peers else {}
 
     def _bar(self, flooding: Collection[Connection], certificates: Mapping[str, bytes]) -> None:
@@ -549,9 +566,13 @@ class ConnectionWatch:
 
     def _left_of_barred(self, connections: Iterable[Connection]) -> set[Connection]:
         """Returns the unauthenticated connections that barred addresses still have."""
-        unauthenticated = [each for each in connections if each.peer not in self._known]
+        unauthenticated = [
+            connection for connection in connections if connection.peer not in self._known
+        ]
         return {
-            each for each in unauthenticated if each.network in self._kept_out.get(each.port, ())
+            connection
+            for connection in unauthenticated
+            if connection.network in self._kept_out.get(connection.port, ())
         }
 
     def _keep_out(self) -> None:
@@ -565,17 +586,19 @@ class ConnectionWatch:
         soon = now_s < self._kept_out_s + _KEEP_OUT_EVERY_S
         if barred == self._kept_out and (soon or not (barred or self._filter_failed)):
             return
-        self._kept_out, self._kept_out_s, self._filter_failed = barred, now_s, True
+        self._kept_out = barred
+        self._kept_out_s = now_s
+        self._filter_failed = True
         # If the kernel cannot filter, new connections of flooders are closed instead.
         with suppress(OSError):
             for port in self.ports:
-                for each in listening_sockets(port):
-                    with each:
-                        keep_out(each, every[port.name])
+                for listening_socket in listening_sockets(port):
+                    with listening_socket:
+                        keep_out(listening_socket, every[port.name])
             self._filter_failed = False
 
     def _surplus(self, port: Port, connections: Iterable[Connection]) -> list[Connection]:
-        of_port = [each for each in connections if each.port == port.name]
+        of_port = [connection for connection in connections if connection.port == port.name]
         self._open[port.name] = len(of_port)
         ended = surplus(of_port, self._known, port)
         if ended:
@@ -600,5 +623,5 @@ class ConnectionWatch:
 
 
 def _end_all(connections: Iterable[Connection]) -> None:
-    for each in connections:
-        each.end()
+    for connection in connections:
+        connection.end()

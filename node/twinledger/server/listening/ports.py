@@ -157,7 +157,9 @@ class ServedPort:
             grace_s: How long calls may continue when their server stops.
         """
         self.port = port
-        self._address, self._new_server, self._wanted = address, server, tls
+        self._address = address
+        self._new_server = server
+        self._wanted = tls
         self._grace_s = grace_s
         self._tls: Tls | None = None
         self._servers: list[grpc.aio.Server] = []

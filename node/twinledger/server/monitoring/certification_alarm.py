@@ -59,7 +59,8 @@ class Stall:
     @classmethod
     def of(cls, gathering: Gathering, height: int) -> Self:
         """Returns what the next certificate lacks."""
-        witnesses, silent = gathering.witnesses, gathering.silent()
+        witnesses = gathering.witnesses
+        silent = gathering.silent()
         return cls(
             height=height,
             silent=frozenset(name.partition("/")[2] for name in silent),

@@ -63,7 +63,8 @@ class ClockWatch:
 
     def look(self) -> None:
         """Logs the warnings that are due."""
-        now_us, warnings = self.clock.timer_us(), clock_warnings(self.clock)
+        now_us = self.clock.timer_us()
+        warnings = clock_warnings(self.clock)
         self._since_us = {node: self._since_us.get(node, now_us) for node in warnings}
         for node, since_us in self._since_us.items():
             logged_us = self._logged_us.get(node, -_AGAIN_US)

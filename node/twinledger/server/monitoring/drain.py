@@ -115,10 +115,12 @@ class Drain:
 
 def lacking_majority(replica: Replica, *own: NodeId, without: NodeId | None = None) -> str:
     """Describes the missing majority, counting `own` as connected; empty if there is one."""
-    configuration, peers = replica.core.configuration, replica.transport.peers.values()
+    configuration = replica.core.configuration
+    peers = replica.transport.peers.values()
     answering = {*own, *(peer.node_id for peer in peers if peer.connected)} - {without}
     for voters in filter(None, (configuration.voters, configuration.outgoing)):
-        count, needed = sum(node in answering for node in voters), majority(len(voters))
+        count = sum(node in answering for node in voters)
+        needed = majority(len(voters))
         if count < needed:
             return f"{count} of {len(voters)} voters answer, and a majority is {needed}"
     return ""

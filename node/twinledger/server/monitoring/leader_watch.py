@@ -157,7 +157,8 @@ class RepeatAlarm:
     def note(self, now_s: float, node: NodeId, times: int = 1) -> bool:
         """Counts a node's event; returns whether that raises a new alarm."""
         self._seen.extend([(now_s, node)] * min(times, self.times))
-        previous, self._raised = self._raised, set(self.standing(now_s))
+        previous = self._raised
+        self._raised = set(self.standing(now_s))
         return node in self._raised - previous
 
     def standing(self, now_s: float) -> dict[NodeId, int]:
@@ -220,7 +221,9 @@ class LeaderWatch:
 
     def look(self) -> Alarm | None:
         """Checks the leader and repeats this node's call; returns a newly raised alarm."""
-        now_s, core, previous = self.now_s(), self.replica.core, self.alarm.shared
+        now_s = self.now_s()
+        core = self.replica.core
+        previous = self.alarm.shared
         self._note_agreed()
         new = self.alarm.look(
             now_s,
@@ -263,8 +266,11 @@ class LeaderWatch:
             self._agreed = agreed
 
     def _look_at_certification(self, now_s: float) -> None:
-        replica, core, was_raised = self.replica, self.replica.core, bool(self._about_heads())
-        leader, due = core.leader or "", 0
+        replica = self.replica
+        core = self.replica.core
+        was_raised = bool(self._about_heads())
+        leader = core.leader or ""
+        due = 0
         if self.heads.signs and not replica.leads:
             # Entries that stay uncommitted count too: the leader may have told only a few nodes.
             due = max(
@@ -312,7 +318,8 @@ class LeaderWatch:
         node that does not vote yet is catching up, perhaps hardly faster than the blocks were made.
         So may a voter. For it a block has come when it hears that other members have executed it.
         """
-        header, leadership = execution.header, self._leader_elsewhere()
+        header = execution.header
+        leadership = self._leader_elsewhere()
         came_us = self.replica.arrivals.take(header.height)
         heard_us = self._heard_of.take(header.height)
         if leadership is None or came_us is None or not execution.transactions:
@@ -342,7 +349,8 @@ class LeaderWatch:
         Other calls are dropped; their senders repeat them. Storing one would overwrite the call
         that was already logged.
         """
-        against, now_s = (call.term, call.leader_id), self.now_s()
+        against = (call.term, call.leader_id)
+        now_s = self.now_s()
         if against == (0, caller):
             self._unled.note(caller, _UNLED, now_s)
         leadership = self.replica.leadership
@@ -363,7 +371,8 @@ class LeaderWatch:
 
     def warnings(self) -> list[str]:
         """Returns warnings for the operator, a sentence each."""
-        callers, leadership = sorted(self.callers()), self.replica.leadership
+        callers = sorted(self.callers())
+        leadership = self.replica.leadership
         if withheld := self._withheld():
             warnings = [withheld]  # it explains why nothing is ordered here
         else:
@@ -420,7 +429,8 @@ class LeaderWatch:
 
     def _act(self) -> None:
         """Hands over leadership, or leaves the leader, once a majority calls for that."""
-        callers, leadership = self.callers(), self.replica.leadership
+        callers = self.callers()
+        leadership = self.replica.leadership
         core = self.replica.core
         if leadership is None or not enough(core.configuration, callers):
             return
@@ -457,7 +467,8 @@ class LeaderWatch:
         is_settled = now_s - self._looked_since_s >= 2 * _COUNTS_S  # older complaints have lapsed
         if self._looked_at != self.replica.leadership or not is_settled:
             return False
-        configuration, unled = self.replica.core.configuration, self._unled.against(_UNLED, now_s)
+        configuration = self.replica.core.configuration
+        unled = self._unled.against(_UNLED, now_s)
         others = {*configuration.voters, *configuration.outgoing} - unled
         return bool(unled) and not enough(configuration, others)
 

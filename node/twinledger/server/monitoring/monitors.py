@@ -90,8 +90,10 @@ class OpenProposals:
         return None
 
     def _read(self, number: int, now_us: int) -> None:
-        proposal, state = proposals.find_proposal(self.chain, number), self.chain.newest
-        consortium, protocol = load_consortium(state), load_protocol(state)
+        proposal = proposals.find_proposal(self.chain, number)
+        state = self.chain.newest
+        consortium = load_consortium(state)
+        protocol = load_protocol(state)
         height = self.chain.applied_height or 0
         if (
             proposal is not None

@@ -129,7 +129,8 @@ class OrderAlarm:
             self.standing, self.shared = None, _shared(oldest, waits)
             return False
         new = self.standing is None
-        self.standing, self.shared = Alarm(leadership, oldest, wait), ""
+        self.standing = Alarm(leadership, oldest, wait)
+        self.shared = ""
         return new
 
     def begin_anew(self, leader: str) -> None:

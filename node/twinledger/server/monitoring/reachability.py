@@ -38,7 +38,8 @@ class Reachability:
 
     def look(self) -> None:
         """Notes who reaches this node, and logs a change. Called regularly."""
-        now_s, peers = self.now_s(), self.transport.peers.values()
+        now_s = self.now_s()
+        peers = self.transport.peers.values()
         self._one_way_since_s = {
             peer.node_id: self._one_way_since_s.get(peer.node_id, now_s)
             for peer in peers
@@ -77,7 +78,8 @@ class Reachability:
         """Returns a sentence if peers do not reach this node."""
         if refusing := ", ".join(self.refusing):
             return [f"This node is refused by {refusing} for having lost data. {_REPLACE}"]
-        address, one_way = self.address(), ", ".join(self._one_way())
+        address = self.address()
+        one_way = ", ".join(self._one_way())
         if self.is_walled_in:
             return [f"No peer has reached me at {address}, although I reach {one_way}. {_ADVICE}"]
         if self.is_alone:

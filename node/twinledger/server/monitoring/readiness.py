@@ -26,7 +26,8 @@ class Readiness:
 
     def obstacles(self) -> list[str]:
         """Returns why the node is not ready, a sentence each; nothing if it is."""
-        refusal, reachability = self.monitors.refusal(), self.monitors.reachability
+        refusal = self.monitors.refusal()
+        reachability = self.monitors.reachability
         reasons = [refusal.message] if refusal else []
         if reachability.refusing or (reachability.is_alone and not self.replica.leads):
             return reasons + reachability.warnings()
@@ -52,7 +53,8 @@ class Readiness:
 
     def _behind(self) -> str:
         """A node that has executed no block of its leader's term cannot know how far that is."""
-        core, header = self.replica.core, self.chain.header(self.chain.applied_height or 0)
+        core = self.replica.core
+        header = self.chain.header(self.chain.applied_height or 0)
         committed = (
             core.commit if self.replica.leads else max(core.commit, self.replica.leader_commit)
         )

@@ -62,7 +62,8 @@ class Applier:
 
     def _apply(self, entry: Entry, next_entry: Entry | None = None) -> Execution:
         """Executes and stores a block, while other threads check the signatures of the next."""
-        block, limits = self.blocks.pop(entry), limits_of(self.chain.parent_state)
+        block = self.blocks.pop(entry)
+        limits = limits_of(self.chain.parent_state)
         prepared = self.preparation.collect(block.within(limits))
         if next_entry is not None:
             self.preparation.start(self.blocks.get(next_entry).within(limits))
@@ -94,7 +95,8 @@ def _log_faults(execution: Execution) -> None:
     """Logs the bugs that a block exposed in this program: one line per block, however many."""
     if not execution.faults:
         return
-    first, height = execution.faults[0], execution.header.height
+    first = execution.faults[0]
+    height = execution.header.height
     logger.error(
         "unexpected error in a block: the input was refused, please report this bug",
         extra={

@@ -82,5 +82,6 @@ class DefaultAllowance:
 
     def used_bytes(self, time_us: int) -> dict[str, int]:
         """Returns what each member that has written has used of that time's day."""
-        day, totals = time_us // DAY_US, self._totals.copy()
+        day = time_us // DAY_US
+        totals = self._totals.copy()
         return {member: total.left_on(day, self.daily_bytes) for member, total in totals.items()}

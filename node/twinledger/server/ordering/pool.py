@@ -218,7 +218,8 @@ class Pool:
             return []
         is_crowded = self._use.total >= _CROWDED and account in self._use.shares()
         least = self._use.latest_parts.get(account, 0) if is_crowded else 0
-        least, max_bytes = max(least, self._part(0, 0)), self.max_bytes
+        least = max(least, self._part(0, 0))
+        max_bytes = self.max_bytes
         parts = [max(least, _WHOLE * size // max_bytes) for size in map(len, raws)]
         before = [0, *itertools.accumulate(parts)]
         # No transaction has room once an earlier one has none.
@@ -264,7 +265,8 @@ class Pool:
         """
         if transaction_id in self._pending:
             return
-        size, use = len(raw), self._use
+        size = len(raw)
+        use = self._use
         part = self._part(size, work)
         if part > reserved:
             if not self._is_next(account) or not self._has_room(account, part):
@@ -334,7 +336,9 @@ class Pool:
         Parties take turns, and so do the identities within each; the transactions of one identity
         keep their order. Returns at least one if any is waiting, however large.
         """
-        taken, size, work = list[Pending](), 0, 0
+        taken = list[Pending]()
+        size = 0
+        work = 0
         for pending in self._drain(self._unhanded):
             size += len(pending.raw)
             work += self.expected_work(pending)
@@ -471,7 +475,8 @@ class Pool:
         """
         if account.party not in self._next:
             return True
-        waiting, now_s = self._next[account.party], self.now_s()
+        waiting = self._next[account.party]
+        now_s = self.now_s()
         for node, until_s in list(waiting.items()):
             if until_s >= now_s:
                 return node == account.through
@@ -492,7 +497,8 @@ class Pool:
         length thresholds", 1998).
         """
         used = self._use.shares().get
-        free, of_party = _WHOLE - self._use.total - before, used(account.party, 0) + before
+        free = _WHOLE - self._use.total - before
+        of_party = used(account.party, 0) + before
         if not of_party:
             return free >= _WHOLE // self.max_transactions
         left_to_party = free - of_party - 2 * part

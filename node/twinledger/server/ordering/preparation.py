@@ -63,11 +63,13 @@ def fits_inline(raws: Sequence[bytes]) -> bool:
 
 def _chunks(raws: Iterable[bytes]) -> Iterator[list[bytes]]:
     """Splits transactions so that nobody waits long for a thread: a large one may take 0.1 s."""
-    chunk, size = list[bytes](), 0
+    chunk = list[bytes]()
+    size = 0
     for raw in raws:
         if chunk and (len(chunk) == CHUNK or size + len(raw) > _TURN_BYTES):
             yield chunk
-            chunk, size = [], 0
+            chunk = []
+            size = 0
         chunk.append(raw)
         size += len(raw)
     if chunk:

@@ -57,7 +57,8 @@ class ConfigurationCheck:
             height = state.applied_height or 0
             if height != target.warrant:
                 return Verdict.REFUSE
-            parent, own = (height, state.header(height).hash()), OwnState(state)
+            parent = (height, state.header(height).hash())
+            own = OwnState(state)
             opened = own.attempt(open_epoch, Overlay(own), target, parent, self.chain_id)
         if isinstance(opened, LedgerError):
             reason = {"reason": str(opened)}

@@ -213,7 +213,8 @@ class Replica:
         """
         if not self.leads or self.block_time_us() is not None:
             return None
-        ahead_us, lead_us = self.clock.ahead_us(), self.limits().max_clock_lead_us
+        ahead_us = self.clock.ahead_us()
+        lead_us = self.limits().max_clock_lead_us
         voters = [node for node in self.core.configuration.voters if node in self.transport.peers]
         if any(self.transport.peers[node].connected and node not in ahead_us for node in voters):
             return None
@@ -363,7 +364,8 @@ class Replica:
         while True:
             await self._has_persists.wait()
             self._has_persists.clear()
-            persists, self._persists = self._persists, []
+            persists = self._persists
+            self._persists = []
             await loop.run_in_executor(self.disk, self._write_all, persists)
             for persist in persists:
                 self.core.persisted(persist.sequence)

@@ -84,7 +84,8 @@ class Locating:
         `expiries` has the id and the expiry of each transaction to look for. A client's
         `party` waits for its turn at the disk; a peer has none.
         """
-        key, locations = object(), Locations()
+        key = object()
+        locations = Locations()
         self._open[key] = set(expiries), locations
         try:
             may_hold = self._chain.may_hold

@@ -191,7 +191,8 @@ class Submission:
         reservations: deque[int],
     ) -> list[_Submitted]:
         """Admits transactions, a few in each turn of the loop, and releases their reservations."""
-        statuses, screened_at = list[_Submitted](), self.screening.progress
+        statuses = list[_Submitted]()
+        screened_at = self.screening.progress
         screened_out = await self.screening.refusals(
             _not_in_blocks(prepared, locations), caller.party
         )
@@ -232,7 +233,8 @@ class Submission:
         prepared = await self.preparation.prepared(raws, Account(follower, follower))
         has_other_copy = any(map(self._is_pending_with_other_bytes, prepared))
         await self.notifier.reached(max(committed, term_start) if has_other_copy else term_start)
-        refusals, screened_at = list[tuple[int, LedgerError]](), self.screening.progress
+        refusals = list[tuple[int, LedgerError]]()
+        screened_at = self.screening.progress
         async with self._locating.following(_expiries(prepared)) as locations:
             screened_out = await self.screening.refusals(
                 _not_in_blocks(prepared, locations), follower
@@ -314,7 +316,8 @@ class Submission:
         for pending in self.pool.remove(*indexes):
             if self.notifier.is_awaited(pending.id):  # else another node's client submitted it
                 index = indexes[pending.id]
-                receipt, reasons = execution.receipts[index], refusals.get(index, ())
+                receipt = execution.receipts[index]
+                reasons = refusals.get(index, ())
                 outcome = Settled.of(height, index, time_us, receipt, reasons)
                 self.notifier.settle(pending.id, outcome)
 
@@ -359,7 +362,8 @@ class Submission:
         shares: Sequence[int],
     ) -> list[_Submitted]:
         """Admits transactions for which a caller has just released these shares of the pool."""
-        block, refusal = self._next_block(screened_out), self.current_refusal()
+        block = self._next_block(screened_out)
+        refusal = self.current_refusal()
         block.default = self.allowance
         statuses = list[_Submitted]()
         for prepared, share in zip(piece, shares, strict=True):

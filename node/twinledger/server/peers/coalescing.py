@@ -75,5 +75,6 @@ class Coalescer:
 
     def _expects_block(self) -> bool:
         """Notes that a commit is announced, and returns whether that can wait for a block."""
-        previous_s, self._announced_s = self._announced_s, asyncio.get_running_loop().time()
+        previous_s = self._announced_s
+        self._announced_s = asyncio.get_running_loop().time()
         return self._hurry_until_s <= self._announced_s <= previous_s + _BUSY_S

@@ -63,7 +63,9 @@ def decode(wire: ConsensusMessage) -> Message:
     body = wire.WhichOneof("body")
     if body is None:
         raise ValueError("a consensus message without a body")
-    sender, recipient, term = NodeId(wire.sender), NodeId(wire.recipient), Term(wire.term)
+    sender = NodeId(wire.sender)
+    recipient = NodeId(wire.recipient)
+    term = Term(wire.term)
     return _DECODERS[body](sender, recipient, term, getattr(wire, body))
 
 
@@ -155,7 +157,9 @@ def _encode_stale_term(wire: ConsensusMessage, m: StaleTerm) -> None:
 
 def _encode_offer(wire: ConsensusMessage, m: SnapshotOffer) -> None:
     offer = wire.snapshot_offer
-    offer.index, offer.term, offer.hash = m.snapshot.index, m.snapshot.term, m.snapshot.hash
+    offer.index = m.snapshot.index
+    offer.term = m.snapshot.term
+    offer.hash = m.snapshot.hash
     offer.configuration = m.snapshot.configuration.encode()
     offer.data = m.snapshot.data
     offer.SetInParent()

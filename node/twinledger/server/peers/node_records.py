@@ -114,7 +114,9 @@ class NodeRecords:
         record = self.nodes.get(node_id)
         if record is None or node_id == self.own_id:
             raise LedgerError(Code.PEER_UNKNOWN, node_id[:64])
-        if not self.insecure and certificate not in [each.der for each in record.certificates]:
+        if not self.insecure and certificate not in [
+            node_certificate.der for node_certificate in record.certificates
+        ]:
             presented = "none" if certificate is None else self.describe_certificate(certificate)
             raise LedgerError(Code.PEER_CERTIFICATE, f"{node_id} shows {presented}")
         if node_id in self.shut_out:
@@ -124,7 +126,7 @@ class NodeRecords:
         """Returns a description of a certificate and its owner, for messages."""
         short = fingerprint(certificate)[:16]
         for node in self.nodes.values():
-            if certificate in [each.der for each in node.certificates]:
+            if certificate in [node_certificate.der for node_certificate in node.certificates]:
                 return f"the certificate {short} of {node.node_id}"
         if certificate in self._seen:
             return f"the certificate {short} that {self._seen[certificate]} does not have any more"
@@ -133,7 +135,7 @@ class NodeRecords:
     def note_flood(self, certificate: bytes) -> str:
         """Records that the holder of a certificate floods this node, and returns its name."""
         for node in self._others:
-            if certificate in [each.der for each in node.certificates]:
+            if certificate in [node_certificate.der for node_certificate in node.certificates]:
                 if node.node_id not in self._flooding:
                     self._flooding |= {node.node_id}
                     self._notify()
@@ -155,18 +157,19 @@ class NodeRecords:
 
         If none is, returns all of them, so that a peer can say why it refuses them.
         """
-        order = [each.der for each in self.own.certificates] if self.own else []
-        recorded = [each for each in held if each.certificate in order]
-        recorded.sort(key=lambda each: order.index(each.certificate), reverse=True)
+        order = [certificate.der for certificate in self.own.certificates] if self.own else []
+        recorded = [credential for credential in held if credential.certificate in order]
+        recorded.sort(key=lambda credential: order.index(credential.certificate), reverse=True)
         return recorded or list(held)
 
     def presentable_to_peers(self, held: Sequence[Credential]) -> list[Credential]:
         """Returns `presentable`, then the other credentials: a peer may have a newer record."""
         recorded = self.presentable(held)
-        return [*recorded, *(each for each in held if each not in recorded)]
+        return [*recorded, *(credential for credential in held if credential not in recorded)]
 
     def _refresh(self) -> None:
-        nodes, shut_out = self._current(), self._shut_out_nodes()
+        nodes = self._current()
+        shut_out = self._shut_out_nodes()
         if (nodes, shut_out) == (self.nodes, self.shut_out):
             return
         self.nodes, self.shut_out = nodes, shut_out
@@ -186,7 +189,7 @@ class NodeRecords:
         if self._profile is not None and self._height < self._profile.height:
             nodes = _merge_profile(nodes, self._profile, self.own_id)
         for node in nodes.values():
-            self._seen |= {each.der: node.node_id for each in node.certificates}
+            self._seen |= {certificate.der: node.node_id for certificate in node.certificates}
         return nodes
 
 
@@ -197,7 +200,13 @@ def usable_certificates(node: Node) -> tuple[bytes, ...]:
     a member could make the others dial that node twice, and so cut their own streams to it again
     and again.
     """
-    return tuple([each.der for each in node.certificates if _is_usable(each.der, node.node_id)])
+    return tuple(
+        [
+            certificate.der
+            for certificate in node.certificates
+            if _is_usable(certificate.der, node.node_id)
+        ]
+    )
 
 
 @lru_cache(maxsize=1_024)
@@ -228,7 +237,7 @@ def _merge_profile(
             continue
         if record is None:
             record = Node(node_id, "", "", False, b"", b"", ())
-        recorded = {each.der for each in record.certificates}
+        recorded = {certificate.der for certificate in record.certificates}
         more = [NodeCertificate(der, 0) for der in trusted.certificates if der not in recorded]
         merged[node_id] = replace(
             record,

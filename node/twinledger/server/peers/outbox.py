@@ -111,7 +111,9 @@ class Outbox:
 
     def _take_messages(self) -> ExchangeRequest:
         """Dequeues a bounded batch: one gRPC message costs more than many consensus messages."""
-        request, total, entries = ExchangeRequest(), 0, 0
+        request = ExchangeRequest()
+        total = 0
+        entries = 0
         batch = request.consensus.messages
         while self._messages:
             message, size = self._messages[0]

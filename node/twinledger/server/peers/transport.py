@@ -266,7 +266,8 @@ class Peer:
 
     async def run(self) -> None:
         """Keeps a stream up for ever, reconnecting with growing pauses while the peer is away."""
-        pause, leaving = _FIRST_RETRY_S, asyncio.create_task(self._leave_former_address())
+        pause = _FIRST_RETRY_S
+        leaving = asyncio.create_task(self._leave_former_address())
         try:
             for number in itertools.count():
                 began_s = asyncio.get_running_loop().time()
@@ -445,7 +446,9 @@ class Peer:
         if hello.node_id != self.node_id:
             raise LedgerError(Code.PEER_MISMATCH, f"{hello.node_id[:64]} answers at {self.address}")
         self.callbacks.check_greeting(self.node_id, hello)
-        self.connected, self._logged_unreachable, self.trouble = True, False, ""
+        self.connected = True
+        self._logged_unreachable = False
+        self.trouble = ""
         self.says_node_regressed = False
         if not self._moved.is_set():
             self.former.forget(self.node_id)

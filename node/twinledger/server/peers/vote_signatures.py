@@ -47,11 +47,13 @@ class NodeSignatures:
         record.
         """
         record = self.records.nodes.get(node)
-        certificates = {each.der for each in record.certificates} if record else set()
+        certificates = {certificate.der for certificate in record.certificates} if record else set()
         if record and node == self.records.own_id:
-            certificates |= {each.certificate for each in self.records.presentable(self.held())}
+            certificates |= {
+                credential.certificate for credential in self.records.presentable(self.held())
+            }
         signed = _DOMAIN + self.chain_id + statement
-        return any(_verifies(each, signature, signed) for each in certificates)
+        return any(_verifies(certificate, signature, signed) for certificate in certificates)
 
     def owner(self, node: NodeId) -> str:
         """Returns the member whose node it is."""

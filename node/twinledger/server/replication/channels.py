@@ -122,7 +122,8 @@ class HolderChannels:
         """Yields the responses of the call that takes this type of request. Raises as `ask`."""
         with self._calling(member) as channel:
             method = channel.unary_stream(_PATHS[request.DESCRIPTOR.full_name], None, None)
-            call, within_s = method(request.SerializeToString()), FIRST_ANSWER_S
+            call = method(request.SerializeToString())
+            within_s = FIRST_ANSWER_S
             try:
                 while True:
                     async with asyncio.timeout(within_s):

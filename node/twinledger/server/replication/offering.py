@@ -64,7 +64,9 @@ class Offering:
         Raises:
             LedgerError: HOLDER_REFUSED, with the reason of each holder; STOPPING.
         """
-        waiting, holders, moved = list(others), [self.own], True
+        waiting = list(others)
+        holders = [self.own]
+        moved = True
         offers: dict[asyncio.Task[bool], MemberName] = {}
         try:
             while (lacking := copies - len(holders)) > 0:

@@ -66,10 +66,8 @@ class Copies:
         if copy.label.as_of and self._has_lost_keys(copy):
             copy = replace(copy, label=copy.label._replace(as_of=0))
         while True:
-            label, present = (
-                copy.label._replace(is_partial=bool(lacks)),
-                held.store.find(copy.label.id),
-            )
+            label = copy.label._replace(is_partial=bool(lacks))
+            present = held.store.find(copy.label.id)
             if present is not None:
                 if lacks and not self._has_less(present, lacks):
                     return held.is_whole(present)
@@ -88,7 +86,8 @@ class Copies:
         if not (lost := {slot for loss in losses for slot in loss.slots(file.root)}):
             return False
         with suppress_codes(Code.BAD_SEGMENT):
-            opened, slots = held.opened(copy), sorted(lost)
+            opened = held.opened(copy)
+            slots = sorted(lost)
             return any(
                 bisect_left(slots, slot_of(least)) < bisect_left(slots, greatest + 1)
                 and not lost.isdisjoint(map(slot_of, opened.keys(number)))
@@ -116,7 +115,9 @@ class Copies:
         """Returns a bit for each position of a leaf that this member may hold and cannot read."""
         lost = set(self.lost(copy.label.id.day).slots(copy.label.id.root))
         with suppress_codes(Code.BAD_SEGMENT):
-            file, bits, position = self.held.opened(copy, salvage=True), bytearray(), 0
+            file = self.held.opened(copy, salvage=True)
+            bits = bytearray()
+            position = 0
             for row, (_, page) in zip(file.rows, file.pages(), strict=True):
                 mask = (1 << row.leaves) - 1
                 if page is not None:
@@ -157,9 +158,13 @@ class Copies:
 
     def erase(self, day: DayId) -> None:
         """Replaces each of a day's files that has a binding which this member has lost."""
-        store, lost, note = self.held.store, self.lost(day), f"{day.collection}/{day.day}/checked"
+        store = self.held.store
+        lost = self.lost(day)
+        note = f"{day.collection}/{day.day}/checked"
         height, tags = store.note(note) or (0, [])
-        checked, unchanged, failure = set(tags), [], None
+        checked = set(tags)
+        unchanged = []
+        failure = None
         for name in sorted(store.names(day)):
             try:
                 while copy := store.sole_copy(day, name):
@@ -185,7 +190,8 @@ class Copies:
             return named is None or named[2].begun > recovery.fork.height
 
         with suppress_codes(Code.BAD_SEGMENT), ExitStack() as drafts:
-            file, slots = self.held.opened(seal, salvage=True), set[int]()
+            file = self.held.opened(seal, salvage=True)
+            slots = set[int]()
             for number in range(len(file.rows)):
                 with suppress_codes(Code.BAD_SEGMENT):
                     slots.update(map(slot_of, file.keys(number)))
@@ -212,7 +218,8 @@ class Copies:
 
     def _cleaned(self, drafts: ExitStack, copy: Copy, lost: Lost, checked: int = 0) -> Copy | None:
         """Returns a draft without the lost bindings; None if the copy has none of them."""
-        label, salvage = copy.label, copy.tag in self.held.damaged
+        label = copy.label
+        salvage = copy.tag in self.held.damaged
         slots = lost.slots(label.id.root, max(label.clean, checked))
         if not slots or not label.size:
             return None

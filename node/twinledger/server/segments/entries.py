@@ -47,7 +47,8 @@ def search_blocks(
 
     It reads a few blocks, and stops once it has `count`. Raises PRUNED if it can read none.
     """
-    entries, subject = list[bytes](), f"{day.collection}/{day.day}".encode()
+    entries = list[bytes]()
+    subject = f"{day.collection}/{day.day}".encode()
     start = height
     with suppress_codes(Code.PRUNED, Code.BLOCK_NOT_FOUND):
         while height > max(start - BLOCKS_AT_ONCE, 0) and len(entries) < count:

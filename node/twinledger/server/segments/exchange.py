@@ -62,7 +62,9 @@ class Exchange:
 
     async def fetch(self, day: DayId, source: Source) -> bool:
         """Asks the holders for a committed file; returns whether all of it is here now."""
-        holdings, held, file = self.holdings, self.held, file_id(day, source)
+        holdings = self.holdings
+        held = self.held
+        file = file_id(day, source)
         as_of = 0 if isinstance(source, Seal) else source.origin.height - 1
         label = CopyLabel(file, member_of(file.author), as_of)
         party = party_of(label)
@@ -91,7 +93,8 @@ class Exchange:
         return [member for member in members if member != self.holdings.member]
 
     async def _ask(self, label: CopyLabel, member: MemberName) -> Attempt:
-        holdings, party = self.holdings, party_of(label)
+        holdings = self.holdings
+        party = party_of(label)
         try:
             with closing(await holdings.run(party, self.held.store.draft, label)) as draft:
                 copy = await self.download(member, label, draft)
@@ -110,7 +113,9 @@ class Exchange:
 
     async def download(self, member: MemberName, label: CopyLabel, draft: Draft) -> Copy:
         """Writes one holder's copy into a draft, and returns it unchecked."""
-        holdings, file, party = self.holdings, label.id, party_of(label)
+        holdings = self.holdings
+        file = label.id
+        party = party_of(label)
         height = holdings.chain.applied_height or 0
         request = pb.FetchSegmentRequest(
             hello=self.hello(),
@@ -137,8 +142,10 @@ class Exchange:
 
     async def send(self, party: Hashable, copy: Copy, member: str) -> AsyncGenerator[bytes]:
         """Yields the chunks of a file for a member. For another, the state must be fresh."""
-        holdings, clock = self.holdings, asyncio.get_running_loop().time
-        chunks, fresh_s = self.copies.chunks_for(copy, member), clock()
+        holdings = self.holdings
+        clock = asyncio.get_running_loop().time
+        chunks = self.copies.chunks_for(copy, member)
+        fresh_s = clock()
         while chunk := await holdings.run(party, lambda: next(chunks, b"")):
             yield chunk
             if len(chunk) < CHUNK_BYTES and not copy.label.id.is_seal:
@@ -166,7 +173,8 @@ class Exchange:
 
         def examine(state: ChainReader) -> tuple[Day | None, int, list[MemberName]]:
             lift_limits()
-            record, others = find_day(state, *day), self.other_holders(day, state)
+            record = find_day(state, *day)
+            others = self.other_holders(day, state)
             return record, self.held.lists.intact(day, record) if record else 0, others
 
         record, intact, others = await self.holdings.check(_ENTRIES, examine)
@@ -183,7 +191,9 @@ class Exchange:
 
     async def _collect(self, day: DayId, record: Day, intact: int, member: MemberName) -> bool:
         """Gathers entries from the last backwards, until they join the stored ones."""
-        entries, height, count = list[bytes](), record.height, record.segments - intact
+        entries = list[bytes]()
+        height = record.height
+        count = record.segments - intact
         extend = partial(self.held.lists.extend, day, record, entries)
         while len(entries) < record.segments and height >= record.first_height:
             request = pb.FetchEntriesRequest(
@@ -233,6 +243,7 @@ class Exchange:
 
 
 def _from_blocks(request: pb.FetchEntriesRequest, state: ChainReader) -> pb.FetchEntriesResponse:
-    day, count = DayId(request.collection, request.day), min(request.count, _ENTRIES_AT_ONCE)
+    day = DayId(request.collection, request.day)
+    count = min(request.count, _ENTRIES_AT_ONCE)
     entries, height = search_blocks(state, day, request.height, count)
     return pb.FetchEntriesResponse(entries=entries, height=height)

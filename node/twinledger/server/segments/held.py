@@ -65,7 +65,8 @@ def file_id(day: DayId, source: Source) -> FileId:
 
 def open_copy(label: CopyLabel, read: Callable[[int, int], bytes]) -> SegmentFile:
     """Reads a copy's directory. Raises BAD_SEGMENT, and what `read` raises."""
-    root, limits = label.id.root, SEAL if label.id.is_seal else SEGMENT
+    root = label.id.root
+    limits = SEAL if label.id.is_seal else SEGMENT
     if 0 < label.size <= BLOCK_BYTES:  # or each read would decrypt all of it again
         return SegmentFile.of(read(0, label.size), root, limits, is_original=label.is_original)
     return SegmentFile(read, label.size, root, limits, is_original=label.is_original)
@@ -103,7 +104,8 @@ class HeldSegments:
         Raises:
             LedgerError: CONTENT_UNAVAILABLE; as `require`.
         """
-        record, day_id = find_day(state, collection, day), DayId(collection, day)
+        record = find_day(state, collection, day)
+        day_id = DayId(collection, day)
         if record is None or after >= record.segments:
             return []
         self.require(state, day_id)
@@ -117,7 +119,8 @@ class HeldSegments:
 
     def seal(self, state: ChainReader, collection: str, day: int) -> Seal | None:
         """Returns the seal to answer from, together with the later segments."""
-        record, day_id = find_day(state, collection, day), DayId(collection, day)
+        record = find_day(state, collection, day)
+        day_id = DayId(collection, day)
         if record is None or not record.seals:
             return None
         copies = {
@@ -175,7 +178,8 @@ class HeldSegments:
 
     def collection(self, state: StateView, name: str) -> Collection:
         """Returns a collection that this node holds, or raises SERIES_NOT_BOUND or NOT_A_READER."""
-        collection, own = find_collection(state, name), self.holdings.member
+        collection = find_collection(state, name)
+        own = self.holdings.member
         if collection is None:
             raise LedgerError(Code.SERIES_NOT_BOUND, "there is no such collection")
         if not is_holder(collection.readers, own):

@@ -20,7 +20,8 @@ class LoneClock:
     """
 
     def __init__(self, store: SegmentStore) -> None:
-        self._store, self._lock = store, threading.Lock()
+        self._store = store
+        self._lock = threading.Lock()
         self._believed_us = self.doubted_us = 0
         self._saved = 0, 0
 

@@ -116,12 +116,14 @@ class SegmentPolicy:
 
     def executed(self, execution: Execution) -> None:
         """Schedules the work that a block causes for the collections that this node holds."""
-        writes, days = execution.writes, dict[DayId, Day]()
+        writes = execution.writes
+        days = dict[DayId, Day]()
         self._has_series |= TWIN_COUNT_KEY in writes
         if not self._has_series:
             return
         for key in [key for key in writes if key.startswith((DAYS, CHANGES, COLLECTIONS))]:
-            name, value = key.split(b"/")[1].decode(), writes[key] or b""
+            name = key.split(b"/")[1].decode()
+            value = writes[key] or b""
             if not self._holds(name):
                 continue
             if name not in self.erased or (key.startswith(CHANGES) and Change.decode(value).erases):
@@ -251,7 +253,9 @@ class SegmentPolicy:
 
     async def erase(self, party: str, name: str) -> bool:
         """Destroys a collection's expired days, and removes lost bindings from the others."""
-        holdings, store, done = self._holdings, self._held.store, self.erased[name]
+        holdings = self._holdings
+        store = self._held.store
+        done = self.erased[name]
         self.schedule_collection(name)
         due = await holdings.check(party, partial(self.due, name, holdings.member))
         has_new_losses = due.up_to > done.up_to

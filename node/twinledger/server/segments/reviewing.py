@@ -70,7 +70,9 @@ class Review:
 
     def run(self, fresh_at_us: int) -> None:
         """Compares, and destroys. The state has all that was committed by `fresh_at_us`."""
-        held, state, day = self.held, self.state, self.day
+        held = self.held
+        state = self.state
+        day = self.day
         record = find_day(state, *day) or Day(0, bytes(32), 0, 0)
         held.store.count(day)
         copies = {name: held.store.named(day, name) for name in held.store.names(day)}
@@ -147,7 +149,9 @@ class Review:
         self, copies: dict[str, Copy | None], record: Day, base: Seal | None, fresh_at_us: int
     ) -> None:
         """Destroys the files that the day does not need, unless a transaction may come for one."""
-        held, day, height = self.held, self.day, self.state.applied_height or 0
+        held = self.held
+        day = self.day
+        height = self.state.applied_height or 0
         past_us = max(self.state.header(height).time_us, fresh_at_us - BACKDATING_US)
         entries = held.entries(self.state, *day, 0, base.segments) if base else ()
         committed = {file_id(day, entry).name: entry.origin.height for entry in entries}
@@ -176,7 +180,8 @@ class Review:
                 self.again_at_us.append(label.expires_at_us + BACKDATING_US)
 
     def _explain(self, record: Day, last_us: int) -> None:
-        held, seal = self.held, record.seals[-1] if record.seals else None
+        held = self.held
+        seal = record.seals[-1] if record.seals else None
         if seal is None:
             obstacle = Obstacle.UNSEALED
         elif seal.disputed:

@@ -47,7 +47,8 @@ class Serving:
                 raise LedgerError(Code.ACCESS_DENIED, "only its readers may list a collection")
             self.held.require(state, day)
             entries = self.held.entries(state, *day, request.after, request.after + MAX_PAGE)
-            seal, encoded = self.held.seal(state, *day), [entry.encode() for entry in entries]
+            seal = self.held.seal(state, *day)
+            encoded = [entry.encode() for entry in entries]
             return pb.ListSegmentsResponse(entries=encoded, seal=seal.number if seal else 0)
 
         await self.holdings.notifier.reached(request.min_height)
@@ -98,7 +99,8 @@ class Serving:
         self, request: pb.ConfirmErasuresRequest, caller: Caller, state: ChainReader
     ) -> None:
         """Refuses an auditor that speaks for the mirror of another valid identity."""
-        word, own = self.policy.mirrors.words().get(request.mirror), caller.record
+        word = self.policy.mirrors.words().get(request.mirror)
+        own = caller.record
         known = find_identity(state, names.IdentityName(word.identity)) if word else None
         if (
             known
@@ -138,7 +140,8 @@ class Serving:
             raise LedgerError(Code.ACCESS_DENIED, f"ask the node of {caller.record.member}")
 
     def _source(self, state: ChainReader, day: DayId, request: pb.ReadSegmentRequest) -> Source:
-        record, number = find_day(state, *day), request.number
+        record = find_day(state, *day)
+        number = request.number
         if record is None or not (request.seal or 0 < number <= record.segments):
             raise LedgerError(Code.BAD_REQUEST, "the day has no such segment or seal")
         if not request.seal:

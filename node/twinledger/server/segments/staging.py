@@ -82,7 +82,8 @@ class Staging:
         label, _, draft = await holdings.check(member, partial(self._admit, staged, member, member))
 
         async def fetch() -> None:
-            copy, is_seal = await exchange.download(member, label, draft), label.id.is_seal
+            copy = await exchange.download(member, label, draft)
+            is_seal = label.id.is_seal
             self.days.note_staged(label)
             # The writer does not wait while every page of a seal is checked.
             accept = partial(exchange.copies.accept, copy, check_later=is_seal)
@@ -98,12 +99,11 @@ class Staging:
         self, staged: pb.StagedSegment, payer: str, holder: str, state: ChainReader
     ) -> tuple[CopyLabel, list[MemberName], Draft]:
         """Refuses a file whose transaction would be refused, apart from its sign-offs."""
-        held, height = self.exchange.held, state.applied_height or 0
+        held = self.exchange.held
+        height = state.applied_height or 0
         now_us = max(held.holdings.clock.now_us(), state.header(height).time_us)
-        author, is_seal = (
-            find_identity(state, names.identity(staged.author)),
-            staged.HasField("seal"),
-        )
+        author = find_identity(state, names.identity(staged.author))
+        is_seal = staged.HasField("seal")
         if author is None or author.revoked:
             raise LedgerError(Code.ACCESS_DENIED, f"{staged.author} is unknown or revoked")
         require_expiry(staged.expires_at_us, now_us)
@@ -130,7 +130,8 @@ class Staging:
         self.exchange.copies.accept(copy)
 
     def _offering(self, staged: pb.StagedSegment) -> Offering:
-        exchange, chunks = self.exchange, staged.size // CHUNK_BYTES
+        exchange = self.exchange
+        chunks = staged.size // CHUNK_BYTES
         return Offering(
             channels=exchange.channels,
             request=lambda: OfferSegmentRequest(

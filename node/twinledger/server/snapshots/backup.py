@@ -81,7 +81,9 @@ class BackupSender:
             # The certificate first, so that the blocks reach its head.
             unsaved = self.unsaved_certificate()
             newest = unsaved or await asyncio.to_thread(lambda: self.stores.heads.newest)
-            log, last, is_current = self.stores.log, self.stores.committed, self.is_current()
+            log = self.stores.log
+            last = self.stores.committed
+            is_current = self.is_current()
             yield BackupResponse(genesis=self.genesis)
             yield BackupResponse(certificates=await asyncio.to_thread(self._certificates, last))
             needed = 1

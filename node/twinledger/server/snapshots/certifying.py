@@ -112,7 +112,8 @@ class CertifiedHeads:
             if epoch:
                 raise snapshot_invalid(f"no recovery opened epoch {epoch}")
             return 0
-        opened, fork = verify_recovery(recovery.raw, self._chain_id), recovery.fork
+        opened = verify_recovery(recovery.raw, self._chain_id)
+        fork = recovery.fork
         leaf = self._chain.consortium_at(fork.size)
         if self._root(fork.size) != fork.root or opened.consortium.encode() != leaf:
             raise snapshot_invalid(f"the recovery into epoch {epoch} is of another history")
@@ -124,7 +125,8 @@ class CertifiedHeads:
         Raises:
             LedgerError: PROOF_INVALID.
         """
-        size, head = self._height + 1, certificate.checkpoint
+        size = self._height + 1
+        head = certificate.checkpoint
         verify_consistency(self._root(size), size, head.root, head.size, proof)
 
     def _checked(self, raw: bytes, height: int) -> Certificate:
@@ -198,7 +200,8 @@ async def _certificates(peer: Peer, hello: PeerHello) -> tuple[list[bytes], byte
 
 
 async def _all_certificates(peer: Peer, hello: PeerHello) -> tuple[list[bytes], bytes, bytes]:
-    changes, request = list[bytes](), GetCertificatesRequest(hello=hello)
+    changes = list[bytes]()
+    request = GetCertificatesRequest(hello=hello)
     room = MAX_BYTES
     while room > 0:
         answer = await peer.ask(request, GetCertificatesResponse)

@@ -186,7 +186,8 @@ class SnapshotFetcher:
         return self.folder.snapshots.incoming(manifest)
 
     async def _install(self, offer: SnapshotToInstall, files: SnapshotFiles) -> None:
-        loop, path = asyncio.get_running_loop(), self.folder.path
+        loop = asyncio.get_running_loop()
+        path = self.folder.path
         if files.manifest.chain_id != self.folder.chain_id:
             raise snapshot_invalid("it is of another chain")
         genesis, check_room = self.folder.genesis, self.folder.snapshots.check_room

@@ -96,7 +96,9 @@ class _Signature:
 
     def check(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[Any]:
         """Returns the checked `args`, and replaces the values of `kwargs` with checked ones."""
-        values, name, named = list(args), "", len(self._positional)
+        values = list(args)
+        name = ""
+        named = len(self._positional)
         try:
             for position, value in enumerate(args):
                 if position < named:

@@ -108,7 +108,9 @@ def check_of(annotation: Any) -> Check:
     if annotation is Any or getattr(annotation, "__metadata__", ()) == (UNCHECKED,):
         return _unchanged
     is_union = get_origin(annotation) in (Union, UnionType)
-    forms = [_form_of(each) for each in (get_args(annotation) if is_union else [annotation])]
+    forms = [
+        _form_of(argument) for argument in (get_args(annotation) if is_union else [annotation])
+    ]
     by_type: dict[type, Check] = {}
 
     def check(value: Any) -> Any:
@@ -129,7 +131,8 @@ def _choose(forms: Sequence[_Form], kind: type) -> _Form:
 
 
 def _form_of(annotation: Any) -> _Form:
-    origin, parts = get_origin(annotation), get_args(annotation)
+    origin = get_origin(annotation)
+    parts = get_args(annotation)
     if isinstance(annotation, NewType):
         return _form_of(annotation.__supertype__)
     if origin is Annotated:

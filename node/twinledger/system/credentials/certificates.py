@@ -143,7 +143,8 @@ def check(der: bytes, node_id: str) -> None:
     Raises:
         LedgerError: BAD_CERTIFICATE, with the reason.
     """
-    certificate, key = _read(der), public_key(der)
+    certificate = _read(der)
+    key = public_key(der)
     with reading_certificate():
         try:
             certificate.verify_directly_issued_by(certificate)

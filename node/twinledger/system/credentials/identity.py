@@ -82,7 +82,8 @@ class Identity:
         file = KeyFile.read(path)
         key: MessageSigner
         if reference := KeyReference.of(file):
-            name, key = reference.name, reference.open(path, passphrase)
+            name = reference.name
+            key = reference.open(path, passphrase)
         else:
             name, key = signing_key_in(file, Purpose.IDENTITY, passphrase)
         try:

@@ -124,7 +124,8 @@ def read_public(path: Path, purpose: Purpose) -> StoredKey:
 
 
 def _decoded(file: KeyFile, purpose: Purpose) -> StoredKey:
-    path, text = file.path, file.secret_text()
+    path = file.path
+    text = file.secret_text()
     try:
         stored = StoredKey.decode(text)
     except LedgerError as error:

@@ -65,7 +65,8 @@ class NodeKeys:
         Raises:
             LedgerError: CONFIG_INVALID if a file exists or cannot be written.
         """
-        witness, log = SigningKey.generate(), SigningKey.generate()
+        witness = SigningKey.generate()
+        log = SigningKey.generate()
         transport = _new_transport(name)
         stored = {
             WITNESS: stored_signing_key(Purpose.WITNESS, name, witness),
@@ -121,7 +122,7 @@ class NodeKeys:
 
         The keys in `made_later` (WITNESS, LOG, TRANSPORT) may be newer than the record.
         """
-        held = {each.certificate for each in self.transports}
+        held = {transport.certificate for transport in self.transports}
         _check(record, self.witness.public_key, self.log.public_key, held, made_later)
 
     def replaced_by(self, folder: Path, record: Node) -> bool:
@@ -309,9 +310,9 @@ def transport_files(folder: Path) -> list[Path]:
 def read_transports(folder: Path, ask: AskPassphrase) -> tuple[Credential, ...]:
     """Returns all transport keys in a node's folder, each with its certificate."""
     keys = [read_key(path, Purpose.TRANSPORT, ask) for path in transport_files(folder)]
-    for each in keys:
-        check_pair(each.public_key, each.private_key)
-    return tuple(Credential(each.public_key, each.private_key) for each in keys)
+    for key in keys:
+        check_pair(key.public_key, key.private_key)
+    return tuple(Credential(stored_key.public_key, stored_key.private_key) for stored_key in keys)
 
 
 def _check(
@@ -320,7 +321,7 @@ def _check(
     matches = {
         WITNESS: witness == record.witness_key,
         LOG: log == record.log_key,
-        TRANSPORT: not held.isdisjoint(each.der for each in record.certificates),
+        TRANSPORT: not held.isdisjoint(certificate.der for certificate in record.certificates),
     }
     wrong = [file for file, fits in matches.items() if not fits and file not in made_later]
     if wrong:

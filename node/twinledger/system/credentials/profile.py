@@ -194,8 +194,10 @@ class Profile:
 def _read(content: dict[str, Any], folder: Path) -> Profile:
     _only(content, _TOP, "")
     chain_id = _hex(content.get("chain_id"))
-    insecure, key = content.get("insecure", False), content.get("key")
-    height, nodes = content.get("height", 0), content.get("nodes")
+    insecure = content.get("insecure", False)
+    key = content.get("key")
+    height = content.get("height", 0)
+    nodes = content.get("nodes")
     if type(insecure) is not bool:
         raise ValueError("insecure must be true or false")
     if type(height) is not int or height < 0:

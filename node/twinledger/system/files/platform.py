@@ -251,7 +251,8 @@ def may_empty(folder: Path) -> bool:
     """Returns whether this user may delete the files of a folder."""
     status = folder.stat()
     if sys.platform != "win32" and status.st_mode & stat.S_ISVTX:
-        user, owners = os.geteuid(), {file.lstat().st_uid for file in folder.iterdir()}
+        user = os.geteuid()
+        owners = {file.lstat().st_uid for file in folder.iterdir()}
         if user not in (0, status.st_uid) and owners - {user}:
             return False
     return os.access(folder, os.W_OK)
@@ -321,7 +322,8 @@ if sys.platform == "win32":
         is_file = stat.S_ISREG(os.fstat(descriptor).st_mode)
         if not (is_file and (others := sorted(windows.strangers(descriptor, rights)))):
             return ""
-        names, user = ", ".join(map(windows.account_name, others)), windows.user()
+        names = ", ".join(map(windows.account_name, others))
+        user = windows.user()
         removed = " ".join(f"*{account}" for account in others)
         command = f'icacls "{path}" /inheritance:r /grant:r *{user}:F /remove {removed}'
         remedy = f"copy it into your own folder or, if you own it, close it with `{command}`"
@@ -414,7 +416,8 @@ async def until_stopped(work: Coroutine[Any, Any, object]) -> None:
     import asyncio
     import signal
 
-    loop, task = asyncio.get_running_loop(), asyncio.create_task(work)
+    loop = asyncio.get_running_loop()
+    task = asyncio.create_task(work)
     if sys.platform == "win32":
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGBREAK):
             signal.signal(number, lambda *_: task.done() or loop.call_soon_threadsafe(task.cancel))
@@ -446,7 +449,8 @@ async def until_readable(file: io.IOBase) -> None:
             while not windows.has_input(descriptor):  # noqa: ASYNC110 - it has no event for this
                 await asyncio.sleep(_POLL_SECONDS)
         elif not stat.S_ISREG(os.fstat(descriptor).st_mode):  # macOS never reports a file's end
-            loop, readable = asyncio.get_running_loop(), asyncio.Event()
+            loop = asyncio.get_running_loop()
+            readable = asyncio.Event()
             loop.add_reader(descriptor, readable.set)
             try:
                 await readable.wait()

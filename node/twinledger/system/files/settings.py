@@ -137,7 +137,8 @@ def sentences(error: ValidationError, variables: Mapping[str, str] = _NONE) -> s
     """Names each wrong setting and its fault, but not its value, which may be a secret."""
     faults = []
     for fault in error.errors():
-        key, text = ".".join(map(str, fault["loc"])), fault["msg"].removeprefix("Value error, ")
+        key = ".".join(map(str, fault["loc"]))
+        text = fault["msg"].removeprefix("Value error, ")
         if fault["type"] == "extra_forbidden":
             text = "there is no such setting"
         elif fault["type"] == "tuple_type":

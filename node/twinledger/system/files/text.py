@@ -71,10 +71,10 @@ def _binary_originals(raw: bytes) -> Iterator[bytes]:
 
 
 def _first_valid(candidates: Iterator[bytes], parse: Callable[[bytes], object]) -> bytes | None:
-    for each in candidates:
+    for candidate in candidates:
         with suppress(LedgerError):  # if none is valid, the caller's own parsing says why
-            parse(each)
-            return each
+            parse(candidate)
+            return candidate
     return None
 
 
@@ -98,7 +98,9 @@ class LineSplitter:
             self._rest += piece
             if len(self._rest) < len(codecs.BOM_UTF16) and not is_end:
                 return
-            piece, self._rest, self._has_begun = bytes(self._rest), bytearray(), True
+            piece = bytes(self._rest)
+            self._rest = bytearray()
+            self._has_begun = True
             if piece.startswith(_UTF_16_MARKS):
                 self._utf16 = codecs.getincrementaldecoder("utf-16")()
         if self._utf16 is not None:
@@ -116,6 +118,7 @@ class LineSplitter:
             yield self._take(b"")
 
     def _take(self, end: bytes) -> bytes:
-        line, self._rest = bytes(self._rest) + end, bytearray()
+        line = bytes(self._rest) + end
+        self._rest = bytearray()
         # Files that were joined with `cat` have a mark wherever one of them began.
         return line.removeprefix(codecs.BOM_UTF8).rstrip(b"\r")

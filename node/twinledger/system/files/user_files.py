@@ -102,7 +102,8 @@ def hidden_model_files(paths: Iterable[Path], is_model: Callable[[bytes], bool])
 
 def _upper_entries(top: Path) -> Iterator[Path]:
     """Yields a bounded number of the files below a folder, level by level."""
-    folders, left = deque([top]), _SEARCHED_ENTRIES_MAX
+    folders = deque([top])
+    left = _SEARCHED_ENTRIES_MAX
     while folders and left:
         with suppress(OSError), os.scandir(folders.popleft()) as listing:
             entries = sorted(islice(listing, left), key=lambda listed: listed.name)

@@ -74,7 +74,8 @@ def move(source: Path, target: Path) -> None:
 def create_private(path: Path) -> int:
     """Creates a file for this user, the system and administrators, whatever its folder allows."""
     entries = "".join(f"(A;;FA;;;{each})" for each in _trusted())
-    parse, parsed = _security.ConvertStringSecurityDescriptorToSecurityDescriptorW, LPVOID()
+    parse = _security.ConvertStringSecurityDescriptorToSecurityDescriptorW
+    parsed = LPVOID()
     _check(parse(f"D:P{entries}", 1, byref(parsed), None))
     try:
         handle = _kernel.CreateFileW(
@@ -113,7 +114,9 @@ def strangers(descriptor: int, rights: int) -> set[str]:
 
     A file's owner can always grant itself every right.
     """
-    owner, entries, whole = LPVOID(), LPVOID(), LPVOID()
+    owner = LPVOID()
+    entries = LPVOID()
+    whole = LPVOID()
     results = byref(owner), None, byref(entries), None, byref(whole)
     if code := _security.GetSecurityInfo(
         _handle(descriptor), _FILE_OBJECT, _OWNER | _DACL, *results
@@ -151,7 +154,8 @@ def account_name(sid_text: str) -> str:
 @cache
 def user() -> str:
     """Returns the security identifier of this process's user."""
-    token, answer = HANDLE(), (LPVOID * 64)()
+    token = HANDLE()
+    answer = (LPVOID * 64)()
     process = HANDLE(_kernel.GetCurrentProcess())
     _check(_security.OpenProcessToken(process, _TOKEN_QUERY, byref(token)))
     try:

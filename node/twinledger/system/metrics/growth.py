@@ -47,7 +47,8 @@ class GrowthLog:
 
     def __init__(self, folder: Path, store: str) -> None:
         """Continues the readings in a folder, unless they are damaged or of another store."""
-        self._path, self._store = folder / FILE_NAME, store
+        self._path = folder / FILE_NAME
+        self._store = store
         self._readings: list[Reading] = []
         self._writers: Counter[str] = Counter()
         self._written_bytes = 0
@@ -121,7 +122,8 @@ def _count(number: int) -> int:
 def _rate(points: _Points) -> tuple[int | None, int]:
     """Returns the bytes a day, unless the time behind them is too short, and that time."""
     points = _without_lasting_drops(points)
-    per_s, span_s = _trend(points), max(0, points[-1][0] - points[0][0])
+    per_s = _trend(points)
+    span_s = max(0, points[-1][0] - points[0][0])
     return None if per_s is None else min(max(0, round(per_s * _DAY_S)), _RATE_MAX), span_s
 
 
@@ -138,10 +140,12 @@ def _falls(points: _Points) -> list[tuple[int, int]]:
 def _without_lasting_drops(points: _Points) -> _Points:
     """Cuts out each fall whose middle is below all earlier sizes and above all later ones."""
     sizes = [size for _, size in points]
-    lowest, highest = [*accumulate(sizes, min)], [*accumulate(reversed(sizes), max)][::-1]
+    lowest = [*accumulate(sizes, min)]
+    highest = [*accumulate(reversed(sizes), max)][::-1]
     for peak, trough in reversed(_falls(points)):
         if lowest[peak] > (sizes[peak] + sizes[trough]) / 2 > highest[trough]:
-            took_s, freed = points[trough][0] - points[peak][0], sizes[peak] - sizes[trough]
+            took_s = points[trough][0] - points[peak][0]
+            freed = sizes[peak] - sizes[trough]
             later = ((time_s - took_s, size + freed) for time_s, size in points[trough:])
             points = [*points[:peak], *later]
     return points

@@ -52,12 +52,13 @@ def listening_socket(host: str, port: int, setting: str) -> socket.socket:
 
 async def serve(listener: socket.socket, handler: Handler) -> None:
     """Answers one request on each connection, until it is cancelled."""
-    loop, calls = asyncio.get_running_loop(), deque[asyncio.Task[None]]()
+    loop = asyncio.get_running_loop()
+    calls = deque[asyncio.Task[None]]()
     async with asyncio.TaskGroup() as group:
         while True:
             with suppress(OSError):  # the caller has left, or no file can be opened now
                 connection, _ = await loop.sock_accept(listener)
-                calls = deque(each for each in calls if not each.done())
+                calls = deque(call for call in calls if not call.done())
                 if len(calls) >= CONNECTIONS_MAX:
                     calls.popleft().cancel()
                 calls.append(group.create_task(_converse(connection, handler)))
@@ -82,7 +83,8 @@ async def _converse(connection: socket.socket, handler: Handler) -> None:
 
 async def _read_request(connection: socket.socket) -> str:
     """Reads a request's headers, and returns its first line; nothing if they do not end."""
-    loop, request = asyncio.get_running_loop(), b""
+    loop = asyncio.get_running_loop()
+    request = b""
     for _ in range(_READS_MAX):
         piece = await loop.sock_recv(connection, _REQUEST_BYTES_MAX - len(request))
         request += piece

@@ -62,12 +62,13 @@ async def plan_attachment(
     contents = design.twin.contents if design.twin else ()
     stored = [it for it in contents if it.path == f"{FILE}/{name}" and not it.erased]
     if not asked:
-        if stored and any(it.twins[0] == design.id for it in comparison.firsts):
+        if stored and any(write.twins[0] == design.id for write in comparison.firsts):
             text = f"the file that is attached to {design.name} is of an earlier revision."
             text += " Add --attach-for READER to replace it."
             comparison.warnings.append(Finding("ATTACHMENT_OUTDATED", text, twin=design.id))
         return None
-    opener, path = Opener(client.session), revision.file.design.path
+    opener = Opener(client.session)
+    path = revision.file.design.path
     readers = await Stager(client.writer, opener).readers(asked)
     if stored and stored[0].readers == readers:
         (opened,) = await opener.records(stored, seconds, is_past=False)
@@ -89,16 +90,19 @@ async def _plan_grants(
     seconds: float | None,
 ) -> None:
     """Lets the readers see the design's twin, if the importer is an admin of its owner."""
-    design, member = revision.design, member_of(author_of(client))
+    design = revision.design
+    member = member_of(author_of(client))
     if (design.twin and design.twin.owner != member) or await role_of(client) is not Role.ADMIN:
         return
     rules = (await client.reads.policy(design.id, seconds)).rules if design.twin else ()
     file_path = f"{FILE}/{revision.file.design.attachment_name}"
     for reader in readers:
-        its = [it for it in rules if it.subject.text == reader and it.path in ("", file_path)]
-        is_decided = any(Permission.READ in each.permissions for each in its)
+        its = [
+            rule for rule in rules if rule.subject.text == reader and rule.path in ("", file_path)
+        ]
+        is_decided = any(Permission.READ in rule.permissions for rule in its)
         # A grant would replace the one at its path, and a denial is the owner's decision.
-        free = [each for each in ("", file_path) if all(it.path != each for it in its)]
+        free = [each for each in ("", file_path) if all(rule.path != each for rule in its)]
         if reader != f"member:{member}" and free and not is_decided:
             right = operations.rule(reader, [Permission.READ], path=free[0])
             revision.plan(comparison, operations.put_rule(design.id, right), design.id, "files", 0)

@@ -61,7 +61,9 @@ class DesignFile:
 
 def design_files(staging: Staging) -> list[DesignFile]:
     """Returns the building models of an import."""
-    files = {name: DesignFile(it, staging.versions[name]) for name, it in staging.designs.items()}
+    files = {
+        name: DesignFile(design, staging.versions[name]) for name, design in staging.designs.items()
+    }
     for twin_id, entries in staging.twins.items():
         for entry in entries:
             if file := files.get(entry.position.file):
@@ -73,7 +75,7 @@ def design_files(staging: Staging) -> list[DesignFile]:
         for position in (first, *staging.repeated.get(link, ())):
             if file := files.get(position.file):
                 file.links.setdefault(link, position)
-    return [each for each in files.values() if each.elements]
+    return [design_file for design_file in files.values() if design_file.elements]
 
 
 async def choose_design(
@@ -85,25 +87,38 @@ async def choose_design(
         LedgerError: FILE_AMBIGUOUS if the file could be either; ACCESS_DENIED.
     """
     new = DesignIndex.new(asked or _stem(file.design.base_name, file.design), file.elements)
-    owners = Counter(marks_of(existing.get(it), file.design.top)[0] for it in sorted(file.elements))
+    owners = Counter(
+        marks_of(existing.get(element), file.design.top)[0] for element in sorted(file.elements)
+    )
     ids = [new.id, asked, *(owner for owner, _ in owners.most_common(_CANDIDATES_MAX))]
     ids += (await design_ids(reads, id_prefix(new.name)))[:_CANDIDATES_MAX]
-    await look_up(ids := [each for each in dict.fromkeys(ids) if _is_design_id(each)])
-    twins = (it for it in map(existing.get, ids) if isinstance(it, Twin) and it.model == LABEL)
-    known = sorted(map(DesignIndex.of, twins), key=lambda it: -likeness(it.elements, file.elements))
+    await look_up(
+        ids := [identifier for identifier in dict.fromkeys(ids) if _is_design_id(identifier)]
+    )
+    twins = (
+        summary
+        for summary in map(existing.get, ids)
+        if isinstance(summary, Twin) and summary.model == LABEL
+    )
+    known = sorted(
+        map(DesignIndex.of, twins), key=lambda index: -likeness(index.elements, file.elements)
+    )
     design = _named(file, asked, new, known) if asked else _recognised(file, new, known, owners)
     if design.twin and design.twin.partial:
         detail = f"a revision needs the right to read all of {design.id}"
         raise LedgerError(Code.ACCESS_DENIED, detail)
-    marks = {it: marks_of(existing.get(it), file.design.top)[0] for it in file.placeholders}
+    marks = {
+        placeholder: marks_of(existing.get(placeholder), file.design.top)[0]
+        for placeholder in file.placeholders
+    }
     refuse_placeholders(file, {it for it, owner in marks.items() if owner not in ("", design.id)})
     return design
 
 
 def _named(file: DesignFile, asked: str, new: DesignIndex, known: list[DesignIndex]) -> DesignIndex:
-    if by_id := [each for each in known if each.id in (asked, new.id)]:
+    if by_id := [index for index in known if index.id in (asked, new.id)]:
         return by_id[0]
-    design = next((each for each in known if each.name == asked), new)
+    design = next((index for index in known if index.name == asked), new)
     if design is not new and design.elements.isdisjoint(file.elements):
         raise _doubt(file, design, design.id)
     return design

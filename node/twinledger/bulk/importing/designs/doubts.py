@@ -58,16 +58,18 @@ def _why_older(file: DesignFile, design: DesignIndex) -> str:
 
 def _why_incomplete(comparison: Comparison, file: DesignFile) -> str:
     refusals = comparison.staging.spool.refusals()
-    if any(each.position.file == file.design.file for each in refusals):
+    if any(refusal.position.file == file.design.file for refusal in refusals):
         return "they may be in what is refused"
     return _NO_END if file.design.may_be_cut_short else ""
 
 
 def _lost_values(comparison: Comparison, file: DesignFile, twin_id: str) -> int:
     """Counts the stored values that an element no longer has, also those that leave a list."""
-    twin, top = whole(comparison.existing.get(twin_id)), file.design.top
-    entries, marks = comparison.staging.twins[twin_id], (design_path(top), removed_path(top))
-    stated = {path: value for each in entries for path, value in each.reported.items()}
+    twin = whole(comparison.existing.get(twin_id))
+    top = file.design.top
+    entries = comparison.staging.twins[twin_id]
+    marks = (design_path(top), removed_path(top))
+    stated = {path: value for entry in entries for path, value in entry.reported.items()}
     lost = Counter[Hashable]()
     for path, value in (twin.reported if twin else {}).items():
         is_replaced = {type(value), type(stated.get(path, []))}.isdisjoint((list, dict))

@@ -88,7 +88,8 @@ class DesignIndex:
     def of(cls, twin: Twin) -> Self:
         """Reads a design's twin."""
         values = twin.reported
-        elements, size = _words(twin, _ELEMENTS), values.get("elements")
+        elements = _words(twin, _ELEMENTS)
+        size = values.get("elements")
         return cls(
             twin.id,
             str(values.get("name")),
@@ -137,12 +138,12 @@ def id_prefix(name: str) -> str:
 async def design_ids(reads: Reads, prefix: str = PREFIX) -> list[str]:
     """Returns the designs that this identity may read and that are not retired."""
     request = twin_requests.listing(prefix, "", "", True, "")
-    return [each.id async for each in reads.summaries(request) if each.model == LABEL]
+    return [summary.id async for summary in reads.summaries(request) if summary.model == LABEL]
 
 
 def _words(twin: Twin, prefix: str) -> frozenset[str]:
     parts = (str(it) for path, it in twin.reported.items() if path.startswith(prefix))
-    return frozenset(word for each in parts for word in each.split())
+    return frozenset(word for part in parts for word in part.split())
 
 
 def _parts(prefix: str, words: Collection[str]) -> Iterator[tuple[str, str]]:

@@ -90,5 +90,8 @@ def _is_group(link: Link) -> bool:
 
 def stored_links(existing: Mapping[str, TwinSummary], sources: Collection[str]) -> Iterator[Link]:
     """Yields the relationships that the ledger has from some twins."""
-    for twin in filter(None, (whole(existing.get(each)) for each in sources)):
-        yield from ((twin.id, it.name, it.target_id) for it in twin.relationships)
+    for twin in filter(None, (whole(existing.get(source)) for source in sources)):
+        yield from (
+            (twin.id, relationship.name, relationship.target_id)
+            for relationship in twin.relationships
+        )

@@ -47,9 +47,13 @@ class Ownership:
     async def revision(self, design: DesignIndex, file: DesignFile) -> Revision:
         """Compares a file with its design. A new element goes to the first file that has it."""
         existing, top = self.existing, file.design.top
-        own = {it for it in file.elements - self._taken if self._may_take(design, it, top)}
+        own = {
+            element
+            for element in file.elements - self._taken
+            if self._may_take(design, element, top)
+        }
         self._taken.update(own)
-        in_files = (it.elements for _, it in self.files.values())
+        in_files = (design_file.elements for _, design_file in self.files.values())
         await self.look_up(absent := design.elements.difference(self.refused, *in_files))
         left = {it for it in absent if marks_of(existing.get(it), top)[0] == design.id}
         left = {each for each in left if not existing[each].retired}
@@ -60,7 +64,7 @@ class Ownership:
         unsure = lacking if lacking and await role_of(self.client) is not Role.ADMIN else set[str]()
         gone = left.difference(kept, unsure)
         stored = {*self._own_links(design, file, own), *self._lost_links(design, left, gone, heirs)}
-        links = Links(design.id, [each for each in file.links if each[0] in own], stored)
+        links = Links(design.id, [link for link in file.links if link[0] in own], stored)
         unread = self.refused | file.elements.difference(existing)  # these may be hidden
         shared = (file.elements - own) | (design.shared & unread)
         removed = sorted(lacking - unsure)
@@ -75,13 +79,14 @@ class Ownership:
 
     async def _holders(self, elements: set[str]) -> dict[str, DesignIndex]:
         """Returns for some elements another design whose latest file has them."""
-        holders, reads = dict[str, DesignIndex](), self.client.reads
+        holders = dict[str, DesignIndex]()
+        reads = self.client.reads
         for design_id in await design_ids(reads) if elements else ():
             if design_id not in self.files:
                 holder = DesignIndex.of(await reads.complete_twin(design_id))
-                for each in elements & holder.shared:
-                    if each not in holders or holder.member == self.existing[each].owner:
-                        holders[each] = holder
+                for element in elements & holder.shared:
+                    if element not in holders or holder.member == self.existing[element].owner:
+                        holders[element] = holder
         return holders
 
     def _own_links(self, design: DesignIndex, file: DesignFile, own: set[str]) -> Iterator[Link]:

@@ -53,14 +53,17 @@ class Revision:
         number: int = 1,
     ) -> None:
         """Plans an operation that comes before the elements. The rest is as in `Write`."""
-        raw, cost = operation.SerializeToString(), Cost.of(operation, comparison.limits)
+        raw = operation.SerializeToString()
+        cost = Cost.of(operation, comparison.limits)
         comparison.plan(
             comparison.firsts, Write(raw, cost, kind, number, (twin_id,), self.position)
         )
 
     def plan_design(self, comparison: Comparison, *, has_changes: bool) -> bool:
         """Plans the design's twin, and returns whether the file becomes its latest."""
-        design, file, size = self.design, self.file, len(self.file.elements)
+        design = self.design
+        file = self.file
+        size = len(self.file.elements)
         names = {name for _, name, _ in file.links}
         index = [*design.changes(file.elements, names, self.shared)]
         # An element that stays in the ledger may leave the file, or return, without any change.

@@ -50,7 +50,7 @@ class Revisions:
         self.revisions: list[Revision] = []
 
     async def _look_up(self, twin_ids: Collection[str]) -> None:
-        unread = {each for each in twin_ids if not whole(self._existing.get(each))}
+        unread = {twin_id for twin_id in twin_ids if not whole(self._existing.get(twin_id))}
         self._existing |= await existing_twins(self._client.reads, unread, unread, lambda _: None)
 
     async def read(self, asked: str, limit: int) -> None:
@@ -75,16 +75,16 @@ class Revisions:
         ownership = Ownership(self._client, self._existing, self._look_up, files, refused)
         self.revisions = [await ownership.revision(*each) for each in files.values()]
         incoming = await self._incoming()
-        for each in self.revisions:
-            each.links.route(incoming, limit)
-            await self._look_up(each.links.groups)
+        for revision in self.revisions:
+            revision.links.route(incoming, limit)
+            await self._look_up(revision.links.groups)
 
     async def _incoming(self) -> Counter[str]:
         """Returns how many relationships lead to each twin, once the removed ones are gone."""
         incoming = Counter(it for each in self.revisions for it in each.links.targets.values())
         gains = Counter[str]()
-        for each in self.revisions:
-            for (_, target), links in each.links.added.items():
+        for revision in self.revisions:
+            for (_, target), links in revision.links.added.items():
                 gains[target] += len(links) * (target in self._existing)
         async with best_effort(self._client.session, self._seconds):
             for target, _ in (+gains).most_common(HUBS_MAX):  # other designs may have added some
@@ -93,22 +93,25 @@ class Revisions:
 
     def fit_entries(self, comparison: Comparison, entries: dict[str, list[TwinEntry]]) -> None:
         """Marks each design's elements, empties those of other designs, and adds the groups."""
-        for each in self.revisions:
-            file, top = each.file.design[:2]
-            for twin_id in each.file.elements:
-                fit = partial(self._fitted, comparison, each, twin_id)
+        for revision in self.revisions:
+            file, top = revision.file.design[:2]
+            for twin_id in revision.file.elements:
+                fit = partial(self._fitted, comparison, revision, twin_id)
                 entries[twin_id] = [
-                    fit(it) if it.position.file == file else it for it in entries[twin_id]
+                    fit(entry) if entry.position.file == file else entry
+                    for entry in entries[twin_id]
                 ]
-                if twin_id in each.own and marks_of(self._existing.get(twin_id), top)[0]:
+                if twin_id in revision.own and marks_of(self._existing.get(twin_id), top)[0]:
                     comparison.revised[twin_id] = top
-            for group_id, (_, target) in each.links.groups.items():
+            for group_id, (_, target) in revision.links.groups.items():
                 name = f"some of {name_of(comparison, target) or twin_name(target)}"
                 values = {} if group_id in self._existing else {"name": name}
                 entries[group_id] = [
-                    TwinEntry(each.position, group_id, GROUP_LABEL, values, has_stored_model=True)
+                    TwinEntry(
+                        revision.position, group_id, GROUP_LABEL, values, has_stored_model=True
+                    )
                 ]
-            if count := len(each.links.groups):
+            if count := len(revision.links.groups):
                 comparison.notes.append(
                     f"a twin takes {comparison.limits.max_relationships:,} relationships, so some"
                     f" lead to their target through {count:,} twins of the type {GROUP_LABEL}"
@@ -141,17 +144,17 @@ class Revisions:
                 comparison.losses[_SHARED_LINKS] += 1
                 repeats = self._staging.repeated.get(link, ())
                 comparison.account(Item.RELATIONSHIPS, Fate.LEFT_OUT, repeats)
-        for each in self.revisions:
-            for group_id, group in each.links.groups.items():
-                yield partial(planner.add, group_id, *group, each.position, is_stated=False)
+        for revision in self.revisions:
+            for group_id, group in revision.links.groups.items():
+                yield partial(planner.add, group_id, *group, revision.position, is_stated=False)
 
     def conclude(self, comparison: Comparison) -> None:
         """Plans the designs' own twins and the removals, and adds the summaries."""
         taken = {it for each in self.revisions for it in each.own}
-        for each in self.revisions:
-            summary = summary_of(comparison, each)
-            if each.plan_design(comparison, has_changes=summary.has_changes):
-                stop_if_doubtful(comparison, each)
-            each.plan_absent(comparison)
-            comparison.warnings += warnings_of(comparison, each, taken)
+        for revision in self.revisions:
+            summary = summary_of(comparison, revision)
+            if revision.plan_design(comparison, has_changes=summary.has_changes):
+                stop_if_doubtful(comparison, revision)
+            revision.plan_absent(comparison)
+            comparison.warnings += warnings_of(comparison, revision, taken)
             comparison.revisions.append(summary)

@@ -30,7 +30,9 @@ def summary_of(comparison: Comparison, revision: Revision) -> DesignRevision:
             changes[link[0]].append(f"now {_words(comparison, link)}")
     for link in links.removed:
         changes[link[0]].append(f"no longer {_words(comparison, link)}")
-    added, changed, unchanged = [], [], 0
+    added = []
+    changed = []
+    unchanged = 0
     for twin_id in sorted(revision.own - comparison.refused_twins):
         owner, is_gone = marks_of(comparison.existing.get(twin_id), top)
         if is_gone or not owner:

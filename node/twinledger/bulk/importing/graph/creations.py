@@ -101,7 +101,8 @@ class PlainCosts:
         return Cost(size + _VALUE_BYTES * len(paths), work)
 
     def _added(self, path: str, value: Any) -> Cost:
-        one, none = self._measured("", {path: value}), self._of_label("")
+        one = self._measured("", {path: value})
+        none = self._of_label("")
         return Cost(one.size - none.size, one.work - none.work)
 
     def _measured(self, label: str, reported: Mapping[str, Any]) -> Cost:

@@ -43,9 +43,9 @@ class RelationshipComparison:
     def __init__(self, comparison: Comparison) -> None:
         self._comparison = comparison
         self._stored: dict[tuple[str, str, str], Mapping[str, Any]] = {
-            (twin.id, each.name, each.target_id): each.properties
+            (twin.id, relationship.name, relationship.target_id): relationship.properties
             for twin in filter(None, map(whole, comparison.existing.values()))
-            for each in twin.relationships
+            for relationship in twin.relationships
         }
         self._outgoing = Counter(source for source, _, _ in self._stored)
         self._named = Counter((source, name) for source, name, _ in self._stored)
@@ -65,7 +65,8 @@ class RelationshipComparison:
         self, source: str, name: str, target: str, position: Position, *, is_stated: bool = True
     ) -> None:
         """Plans one relationship, or refuses it. The accounts have only those that files state."""
-        comparison, key = self._comparison, (source, name, target)
+        comparison = self._comparison
+        key = (source, name, target)
         cause = detail = ""
         planned = comparison.new["relationships"]
         try:
@@ -97,7 +98,9 @@ class RelationshipComparison:
 
     def _update(self, key: _Key, position: Position) -> str:
         """Plans the properties that a stored relationship lacks; returns why it cannot, if so."""
-        comparison, stored, changed = self._comparison, self._stored[key], {}
+        comparison = self._comparison
+        stored = self._stored[key]
+        changed = {}
         for name, value in self._properties(key).items():
             if name in stored and identity(stored[name]) == identity(value):
                 continue
@@ -122,10 +125,13 @@ class RelationshipComparison:
 
     def _properties(self, key: _Key) -> dict[str, Any]:
         """Returns the files' properties as the source's model takes them; none under protocol 1."""
-        comparison, values = self._comparison, dict[str, Any]()
+        comparison = self._comparison
+        values = dict[str, Any]()
         entries = comparison.staging.described.get(key, ())
         if entries and not Feature.RELATIONSHIP_PROPERTIES.is_in(comparison.protocol):
-            comparison.losses[_NOT_STORED] += sum(len(each.properties) for each in entries)
+            comparison.losses[_NOT_STORED] += sum(
+                len(relationship_entry.properties) for relationship_entry in entries
+            )
             return {}
         model = comparison.model_of(key[0]) if entries and key[0] in comparison.models else None
         for entry in entries:
@@ -134,7 +140,13 @@ class RelationshipComparison:
                 if identity(values.setdefault(name, value)) != identity(value):
                     detail = f"{excerpt(name)} has two values in the import"
                     detail += f", the second in {entry.position}"
-                    may_add = entry.is_from_table and len({it.position.file for it in entries}) == 1
+                    may_add = (
+                        entry.is_from_table
+                        and len(
+                            {relationship_entry.position.file for relationship_entry in entries}
+                        )
+                        == 1
+                    )
                     if entry.is_from_table and type(value) in (int, float):
                         detail += "; --sum COL adds up a quantity within one table"
                     error = LedgerError(Code.BAD_VALUE, detail)
@@ -147,7 +159,8 @@ class RelationshipComparison:
         source, name, target = key
         build = partial(_relate, key, properties)
         if properties:
-            raw, cost = build().SerializeToString(), Cost.of(build(), self._comparison.limits)
+            raw = build().SerializeToString()
+            cost = Cost.of(build(), self._comparison.limits)
             return Write(raw, cost, "relationships", 1, (source, target), position)
         size, work = self._bare_cost(name)
         cost = Cost(size + len(source) + len(target) + _LENGTHS_BYTES, work)
@@ -176,10 +189,8 @@ class RelationshipComparison:
             return f"one member may add {limit:,} relationships to a twin; {_RAISE}"
         if model := comparison.model_of(source):
             try:
-                rule, of_target = (
-                    model.compiled.relationship_rule(name),
-                    comparison.model_of(target),
-                )
+                rule = model.compiled.relationship_rule(name)
+                of_target = comparison.model_of(target)
                 rule.check_target("the target", of_target.compiled if of_target else None)
                 rule.check_count(self._named[source, name] + 1)
             except LedgerError as error:

@@ -39,7 +39,7 @@ from twinledger.v1 import operation_pb2
 
 _Values: TypeAlias = dict[Key, Any]
 
-_SLOTS: Final = {each: Slot(each.value) for each in Section}
+_SLOTS: Final = {section: Slot(section.value) for section in Section}
 _EARLIER_MODEL: Final = advising(
     "the twin still has an earlier model; import that model's samples with --skip-refused, then"
     " migrate the twin, and import again",
@@ -85,10 +85,11 @@ class TwinComparison:
         """Plans one twin, or refuses it whole."""
         fate = self._plan(twin_id, entries)
         if twin_id in self._comparison.staging.twins:  # else no file describes it
-            self._comparison.account(Item.TWINS, fate, [each.position for each in entries[1:]])
+            self._comparison.account(Item.TWINS, fate, [entry.position for entry in entries[1:]])
 
     def _plan(self, twin_id: str, entries: Sequence[TwinEntry]) -> Fate:
-        comparison, position = self._comparison, entries[0].position
+        comparison = self._comparison
+        position = entries[0].position
         if twin_id in comparison.refused_twins:  # another of its rows is
             return Fate.REFUSED
         twin = whole(comparison.existing.get(twin_id))
@@ -134,7 +135,8 @@ class TwinComparison:
             comparison.plan(comparison.retirements, write)
 
     def _create(self, twin_id: str, entries: Sequence[TwinEntry]) -> None:
-        comparison, label = self._comparison, _model_named(entries)
+        comparison = self._comparison
+        label = _model_named(entries)
         model = comparison.models[twin_id] = self._model_ids.get(label, label)
         if model != label and model.startswith(CHECKED_PREFIX):
             comparison.types[twin_id] = label
@@ -156,13 +158,14 @@ class TwinComparison:
         write = self._write(creation(twin_id, model, values.items()), *terms)
         if self._room.share(write.cost) > 1:  # its properties follow in several transactions
             updates = [*self._updates(twin_id, None, [*values.items()], entries[0])]
-            comparison.changes += [each._replace(number=0) for each in updates]
+            comparison.changes += [update._replace(number=0) for update in updates]
             write = self._write(creation(twin_id, model), *terms)
         comparison.plan(comparison.creations, write)
 
     def _plain_creation(self, twin_id: str, entries: Sequence[TwinEntry]) -> Write | None:
         """Returns a creation that is built later, unless there is anything to fit or to doubt."""
-        entry, label = entries[0], self._comparison.models[twin_id]
+        entry = entries[0]
+        label = self._comparison.models[twin_id]
         if entries[1:] or entry.units or entry.desired or self._comparison.model_of(twin_id):
             return None
         self._check_count(len(entry.reported))
@@ -173,7 +176,8 @@ class TwinComparison:
         return Write(build, cost, "twins", 1, (twin_id,), entry.position)
 
     def _check_model(self, twin: Twin, entries: Sequence[TwinEntry]) -> None:
-        comparison, label = self._comparison, _model_named(entries)
+        comparison = self._comparison
+        label = _model_named(entries)
         model = self._model_ids.get(label, label)
         route = comparison.staging.routes.get(twin.id)
         if route and route.awaited:
@@ -194,7 +198,9 @@ class TwinComparison:
         if not (top := comparison.revised.get(twin.id)):  # an element may change its class
             self._check_model(twin, entries)
         stored: _Values = {(each.section, each.path): each.value for each in twin.properties}
-        values, added, differences = self._values(twin.id, entries), 0, list[str]()
+        values = self._values(twin.id, entries)
+        added = 0
+        differences = list[str]()
         digests = comparison.staging.digests
         changed = [(key, ABSENT) for key in _outdated(stored, values, top)] if top else []
         differences += (_difference(key, stored.pop(key), ABSENT, digests) for key, _ in changed)
@@ -255,7 +261,9 @@ class TwinComparison:
 
     def _values(self, twin_id: str, entries: Sequence[TwinEntry]) -> _Values:
         """Returns the values of all entries of a twin, as its model takes them."""
-        model, values, left_out = self._comparison.model_of(twin_id), _Values(), set[Key]()
+        model = self._comparison.model_of(twin_id)
+        values = _Values()
+        left_out = set[Key]()
         for entry in entries:
             for key, written in _items(entry):
                 value = self._comparison.fitted(model, _SLOTS[key[0]], key[1], written, entry)
@@ -297,7 +305,7 @@ def bare_entry(position: Position, twin_id: str, model: str = "") -> TwinEntry:
 def _model_named(entries: Sequence[TwinEntry]) -> str:
     if len(entries) == 1:
         return entries[0].model
-    labels = sorted({each.model for each in entries} - {""})
+    labels = sorted({entry.model for entry in entries} - {""})
     if len(labels) > 1:
         raise _RefusedError("the twin has different models in the import", " and ".join(labels))
     return labels[0] if labels else ""
@@ -340,15 +348,15 @@ def _subject(twin_id: str, key: Key) -> str:
 
 def _refuse_private(twin: Twin, key: Key, *, is_public: bool) -> None:
     path = f"{key[0]}/{key[1]}/"
-    for each in twin.contents:
-        if is_public and each.erased:  # else the file may be older than the erasure
+    for content in twin.contents:
+        if is_public and content.erased:  # else the file may be older than the erasure
             continue
-        if path.startswith(f"{each.path}/") or each.path.startswith(path):
+        if path.startswith(f"{content.path}/") or content.path.startswith(path):
             cause = "the property is private in the ledger, and an import would make it public"
-            if each.erased:
+            if content.erased:
                 cause = "the property was private; --public shows it to every member for ever"
             cause += "; --ignore leaves out a column"
-            options = "public ignore" if each.erased else "ignore"
+            options = "public ignore" if content.erased else "ignore"
             raise _RefusedError(
                 advising(cause, options, Code.PROPERTY_IS_PRIVATE), path_name(key[1])
             )

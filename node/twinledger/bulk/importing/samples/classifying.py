@@ -92,7 +92,8 @@ def _unmatched(
     """Returns the indexes that only the file has, and by time what only the ledger has."""
     known = [((time_us, identity(value)), value) for time_us, value in recorded]
     keys = [*zip(times_us, map(identity, values), strict=True)]
-    left, lacking = Counter(key for key, _ in known), []
+    left = Counter(key for key, _ in known)
+    lacking = []
     for index, key in enumerate(keys):
         if left.get(key):
             left[key] -= 1

@@ -113,7 +113,7 @@ class SampleComparison:
         comparison, spool = self._comparison, self._comparison.staging.spool
         cause, detail = self._second_names.get(series.number) or (self._fault(series), "")
         if cause:
-            count = sum(len(each.lines) for each in spool.staged(series.number, str(series)))
+            count = sum(len(hour.lines) for hour in spool.staged(series.number, str(series)))
             detail = detail or f"{series}, all {count:,} samples"
             self._refuse(series.position, cause, detail, count=count)
             self._note(count)
@@ -130,18 +130,18 @@ class SampleComparison:
         as_written = model is not None and model.word_kind(Slot.SERIES, series.path) is str
         as_written &= series.twin_id not in comparison.staging.routes
         for window in windows(spool.staged(series.number, str(series), as_written=as_written)):
-            wanted = [self._wanted(series, each) for each in window]
-            new = await self._new(series, [each for each in wanted if each.lines])
+            wanted = [self._wanted(series, hour) for hour in window]
+            new = await self._new(series, [hour for hour in wanted if hour.lines])
             if new and comparison.is_retired(series.twin_id):
-                count = sum(len(each.lines) for each in new)
+                count = sum(len(hour.lines) for hour in new)
                 cause = "the twin is retired, and takes no samples"
                 self._refuse(self._position(new[0], 0), cause, str(series), count=count)
             else:
-                new = [it for each in new if (it := self._on_route(series, each)).lines]
+                new = [it for hour in new if (it := self._on_route(series, hour)).lines]
                 new = self._takeable(series, new)
                 spool.add_outgoing(series.number, new)
-                comparison.new["samples"] += sum(len(each.lines) for each in new)
-            self._note(sum(len(each.lines) for each in window))
+                comparison.new["samples"] += sum(len(hour.lines) for hour in new)
+            self._note(sum(len(hour.lines) for hour in window))
             await asyncio.sleep(0)  # Ctrl-C arrives through the event loop
         comparison.series_count += comparison.new["samples"] > before
 
@@ -159,7 +159,8 @@ class SampleComparison:
     ) -> list[Hour]:
         if not refusals:
             return hours
-        by_start, refused = {start_of(it): it for it in hours}, defaultdict[int, set[int]](set)
+        by_start = {start_of(it): it for it in hours}
+        refused = defaultdict[int, set[int]](set)
         for run, error in refusals:
             refused[start := hour_of(run.samples.times_us[0])].update(run.sources)
             position = self._position(by_start[start], run.sources[0])
@@ -172,7 +173,8 @@ class SampleComparison:
     ) -> list[Hour]:
         if not (hours := self._unrefused(hours, private.under_other_terms(series, hours))):
             return []
-        held, new = await private.held(series, hours), []
+        held = await private.held(series, hours)
+        new = []
         for hour in hours:
             rest = self._missing(series, hour, held.by_hour.get(start_of(hour), ()), held.former)
             unseen = {at for it in held.unseen for at, us in enumerate(rest.times_us) if us in it}
@@ -222,7 +224,9 @@ class SampleComparison:
     def _mixed_units(self, series: StagedSeries) -> str:
         """Returns a cause if files or parts state different units, and no model converts them."""
         units = {
-            read_unit(it) or bare_symbol(it): it for it in series.units if not may_be_label(it)
+            read_unit(unit) or bare_symbol(unit): unit
+            for unit in series.units
+            if not may_be_label(unit)
         }
         model = self._comparison.model_of(series.twin_id)
         if (
@@ -245,7 +249,8 @@ class SampleComparison:
         own = [options[header]] if header in options else []
         if len(series.affixes.before) > series.affixes.groups:
             rule = shells.quoted(f"{series.affixes}=NAME*")
-            advice, own = f"--rename {rule} changes the start of its name, {advice}", []
+            advice = f"--rename {rule} changes the start of its name, {advice}"
+            own = []
         advice = rename_advice(own) if own else advice
         detail = error.detail.replace(f" {series.path} ", f" {path_name(series.path)} ", 1)
         cause = advising(f"{detail}; {advice}", "rename ignore", error.code)
@@ -255,7 +260,8 @@ class SampleComparison:
     @cached_property
     def _headers(self) -> dict[str, frozenset[str]]:
         """The files' names for the series of each twin."""
-        staging, headers = self._comparison.staging, defaultdict[str, list[str]](list)
+        staging = self._comparison.staging
+        headers = defaultdict[str, list[str]](list)
         for twin_id, path in staging.series:
             headers[twin_id].append(staging.naming.header(path))
         return {twin_id: frozenset(each) for twin_id, each in headers.items()}
@@ -272,7 +278,8 @@ class SampleComparison:
             return hour
         stages = route.stages(series.path, hour)
         for stage in sorted(route.closed.keys() & stages):
-            position, count = self._position(hour, stages.index(stage)), stages.count(stage)
+            position = self._position(hour, stages.index(stage))
+            count = stages.count(stage)
             self._refuse(position, route.closed[stage], str(series), count=count)
         route.used |= {*stages} - {PRESENT, *route.closed}
         kept = []
@@ -314,7 +321,8 @@ class SampleComparison:
                 for value in () if is_plain else hour.values:
                     value_type.conform(value)
                 return hour
-        fitting, units = [], self._comparison.staging.units
+        fitting = []
+        units = self._comparison.staging.units
         for index, value in enumerate(hour.values):
             unit = units[hour.files[index]]
             try:
@@ -383,8 +391,10 @@ class SampleComparison:
         self, series: StagedSeries, hour: Hour, indexes: list[int], clash: Clash, others: list[Any]
     ) -> bool:
         """Notes the correction or conflict of one time. Returns whether its samples are added."""
-        time_us, value = hour.times_us[indexes[-1]], hour.values[indexes[-1]]
-        position, planned = self._position(hour, indexes[-1]), self._comparison.corrections
+        time_us = hour.times_us[indexes[-1]]
+        value = hour.values[indexes[-1]]
+        position = self._position(hour, indexes[-1])
+        planned = self._comparison.corrections
         private = self._private_of(series)
         if clash is Clash.CORRECTS and private and not private.is_bound(series):
             self._refuse(position, _OF_PUBLIC, str(series), count=len(indexes))

@@ -28,7 +28,8 @@ def first_samples(comparison: Comparison) -> Iterator[str]:
     is_one_twin = len({twin_id for twin_id, _ in staging.first_runs}) == 1
     rows = [("SERIES", "UNIT", "FIRST VALUES", "FIRST TIME")]
     for key, run in staging.first_runs.items():
-        series, time = staging.series[key], Timestamp(run.times_us[0]).isoformat()
+        series = staging.series[key]
+        time = Timestamp(run.times_us[0]).isoformat()
         name = printable(path_name(series.path) if is_one_twin else str(series), 70)
         unit = quoted_unit(run.unit)[1:-1]
         unit = unit[1:-1] if unit[:1] + unit[-1:] in ("()", "[]", "{}") else unit
@@ -48,10 +49,12 @@ def _converted(
 ) -> Iterator[tuple[str, str, str, str]]:
     if series.twin_id in comparison.models and (model := comparison.model_of(series.twin_id)):
         with suppress(LedgerError):  # the plan refuses these samples
-            values = [model.fit(Slot.SERIES, series.path, it, unit=run.unit) for it in run.values]
+            values = [
+                model.fit(Slot.SERIES, series.path, value, unit=run.unit) for value in run.values
+            ]
             if values != run.values and (unit := model.unit_of(Slot.SERIES, series.path)):
                 yield "  stored as", unit, _labels(values), ""
 
 
 def _labels(values: Iterable[Any]) -> str:
-    return ", ".join(value_label(each, 20) for each in values)
+    return ", ".join(value_label(value, 20) for value in values)

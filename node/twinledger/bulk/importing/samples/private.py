@@ -55,21 +55,26 @@ class Held(NamedTuple):
 
 def unseen_periods(samples: Samples) -> list[range]:
     """Returns the gaps of a read in which recording a sample again could count it twice."""
-    return [range(it.from_us, it.to_us) for it in samples.gaps if it.kind in ("private", "missing")]
+    return [
+        range(gap.from_us, gap.to_us) for gap in samples.gaps if gap.kind in ("private", "missing")
+    ]
 
 
 def _runs(series: StagedSeries, hours: list[Hour]) -> Iterator[Run]:
-    for each in hours:
-        samples = checked_samples(each.times_us, each.values)
-        yield Run(series.twin_id, series.path, samples, range(len(each.lines)))
+    for hour in hours:
+        samples = checked_samples(hour.times_us, hour.values)
+        yield Run(series.twin_id, series.path, samples, range(len(hour.lines)))
 
 
 class PrivatePlan:
     """The private series of one comparison. It lists them in `Staging.private`."""
 
     def __init__(self, writer: Writer, comparison: Comparison, seconds: float | None) -> None:
-        self._writer, self._comparison, self._seconds = writer, comparison, seconds
-        self._staging, self._member = comparison.staging, member_of(writer.sender.signer().identity)
+        self._writer = writer
+        self._comparison = comparison
+        self._seconds = seconds
+        self._staging = comparison.staging
+        self._member = member_of(writer.sender.signer().identity)
         self._known = KnownTerms(writer.session, seconds, writer.sender.co_authors, binds=True)
         self._needed: dict[Series, Binding] = {}
         self._with_new = set[Series]()
@@ -82,7 +87,9 @@ class PrivatePlan:
         Before the twins are compared, `new_models` must give the model of each new one.
         """
         staging = self._staging
-        if asked.is_asked or any(each.was_private for each in staging.series.values()):
+        if asked.is_asked or any(
+            staged_series.was_private for staged_series in staging.series.values()
+        ):
             self._writer.session.check_private_write()
         await self._known.refresh(by_twin(staging.series))
         staging.seen_height = staging.seen_height or self._known.height
@@ -101,13 +108,17 @@ class PrivatePlan:
 
     def _carried_days(self, series: StagedSeries) -> int | None:
         """Returns an export's retention, unless the ledger has one. Warns if they differ."""
-        terms, carried = self._terms(series), None
+        terms = self._terms(series)
+        carried = None
         binding = terms.latest or terms.next
         days = binding.keep_days if binding else 0
         if not (days or terms.bindings):
             carried = days = min(filter(None, series.retentions), default=0)
         if series.retentions != {days} and len(self._comparison.warnings) < _LISTED_MAX:
-            had = sorted("none" if it is None else keep_cell(it) for it in series.retentions)
+            had = sorted(
+                "none" if retention is None else keep_cell(retention)
+                for retention in series.retentions
+            )
             text = f"the retention of {series} is {keep_cell(days)} here, but the export names"
             text += f" {' and '.join(had[:_LISTED_MAX])}."
             self._comparison.warnings.append(
@@ -124,7 +135,8 @@ class PrivatePlan:
             )
         defaults = decode_private_models(raw) if isinstance(raw, bytes) else {}
         for twin_id in self._known.twins.keys() & new_models.keys():
-            route, series = self._staging.routes.get(twin_id), self._known.twins[twin_id].series
+            route = self._staging.routes.get(twin_id)
+            series = self._known.twins[twin_id].series
             model = self._comparison.library.get(route.model if route else new_models[twin_id])
             names = [fleet_name(new_models[twin_id])]
             names += [each for each in defaults if model and model.compiled.is_a(each)]
@@ -168,7 +180,9 @@ class PrivatePlan:
             with redirected(lambda _: None):
                 terms = self._writer.session, self._writer.reads, twin, self._seconds
                 samples = (await latest.with_latest(*terms, is_past=False)).private_latest
-            self._with_samples[twin.id] = {it.name for it in samples if it.time_us is not None}
+            self._with_samples[twin.id] = {
+                sample.name for sample in samples if sample.time_us is not None
+            }
         return series.path in self._with_samples[twin.id]
 
     async def held(self, series: StagedSeries, hours: list[Hour]) -> Held:
@@ -203,15 +217,16 @@ class PrivatePlan:
         self._needed |= sorter.needed
         if hours:
             self._with_new.add((series.twin_id, series.path))
-        for it in sorter.parcels():
-            self._counts[it.binding.standing_readers, it.binding.keep_days] += sum(
-                len(run.sources) for run in it.runs
+        for parcel in sorter.parcels():
+            self._counts[parcel.binding.standing_readers, parcel.binding.keep_days] += sum(
+                len(run.sources) for run in parcel.runs
             )
         return [*sorter.refused]
 
     async def conclude(self, members: Collection[str]) -> None:
         """Says who gets the samples, and stops the plan if a series cannot be bound."""
-        comparison, binds = self._comparison, bind_operations(self._needed)
+        comparison = self._comparison
+        binds = bind_operations(self._needed)
         for terms, count in self._counts.most_common():
             comparison.notes.append(
                 f"private, for {audience(*terms)}: {count:,} of the new samples"
@@ -222,8 +237,12 @@ class PrivatePlan:
             )
         comparison.warnings += notes_of(binds, self._known)[:_LISTED_MAX]
         complete = map(self._staging.series.__getitem__, self._staging.private - self._with_new)
-        unheeded = (self._chooser.unheeded(self._terms(it), it.twin_id) for it in complete)
-        comparison.warnings += sorted(it for each in unheeded for it in each)[:_LISTED_MAX]
+        unheeded = (
+            self._chooser.unheeded(self._terms(series), series.twin_id) for series in complete
+        )
+        comparison.warnings += sorted(finding for each in unheeded for finding in each)[
+            :_LISTED_MAX
+        ]
         binder = Binder(self._writer, self._seconds, is_strict=True)
         new = self._planned_models()
         await binder.plan(binds, new)
@@ -231,7 +250,7 @@ class PrivatePlan:
         if not binder.failures:  # a twin that is yet to be made or migrated cannot be tried
             await binder.try_out(skipped=new.keys() | self._staging.routes.keys())
         comparison.stop = comparison.stop or next(iter(binder.failures.values()), None)
-        readers = {it for each in self._needed.values() for it in each.readers}
+        readers = {reader for binding in self._needed.values() for reader in binding.readers}
         if unknown := sorted(named_holders(readers).difference(members)):
             step = "Name other readers with --for. Nothing was recorded."
             comparison.stop = LedgerError(Code.MEMBER_NOT_FOUND, unknown[0], next_step=step)

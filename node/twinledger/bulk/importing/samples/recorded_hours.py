@@ -46,7 +46,9 @@ class RecordedHours:
         self, comparison: Comparison, session: Session, reads: Reads, has_corrections: bool
     ) -> None:
         """`has_corrections` says whether the ledger's protocol has them."""
-        self._comparison, self._session, self._reads = comparison, session, reads
+        self._comparison = comparison
+        self._session = session
+        self._reads = reads
         self._has_corrections = has_corrections
 
     async def samples(
@@ -74,7 +76,8 @@ class RecordedHours:
         twin = whole(self._comparison.existing.get(series.twin_id))
         if twin is None or not hours:
             return {}
-        from_us, to_us = start_of(hours[0]), start_of(hours[-1]) + HOUR_US
+        from_us = start_of(hours[0])
+        to_us = start_of(hours[-1]) + HOUR_US
         spans = [(it.earliest_us, it.latest_us) for it in twin.series if it.name == series.path]
         request = twin_requests.totals(series.twin_id, series.path, from_us, to_us)
         # A series that this identity may not read is not listed. Asking then fails, as it should.
@@ -85,7 +88,7 @@ class RecordedHours:
             is_dense = to_us - from_us <= len(hours) * DAY_US
             if is_dense and not (await self._reads.totals(request, None))[0].corrections:
                 return {}
-        keys = [hour_key(series.twin_id, series.path, start_of(each)) for each in hours]
+        keys = [hour_key(series.twin_id, series.path, start_of(hour)) for hour in hours]
         return {it.from_us: it for it in await self._reads.period_totals(keys) if it.first_version}
 
     async def _fetched(
@@ -126,7 +129,8 @@ def windows(hours: Iterable[Hour]) -> Iterator[list[Hour]]:
     for hour in hours:
         if len(window) == PAGE_SIZE or count >= _WINDOW_SAMPLES:
             yield window
-            window, count = [], 0
+            window = []
+            count = 0
         window.append(hour)
         count += len(hour.lines)
     if window:

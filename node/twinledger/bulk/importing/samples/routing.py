@@ -91,10 +91,14 @@ class Router:
             if twin_id in comparison.refused_twins or not self._library.get(entry.model):
                 continue
             route = Route(entry.position, entry.model, self._models(entry, series, versions))
-            for each in series:
-                for hour in map(in_order_of_time, staging.spool.staged(each.number, str(each))):
-                    route.assign(each.path, hour, [*self._stages(route, entry, each, hour)])
-                    route.note_swaps(each.path, hour)
+            for staged_series in series:
+                for hour in map(
+                    in_order_of_time, staging.spool.staged(staged_series.number, str(staged_series))
+                ):
+                    route.assign(
+                        staged_series.path, hour, [*self._stages(route, entry, staged_series, hour)]
+                    )
+                    route.note_swaps(staged_series.path, hour)
                     await asyncio.sleep(0)  # Ctrl-C arrives through the event loop
             if stages := set(route.earlier()):
                 self._admit(twin_id, route, stages)
@@ -115,7 +119,8 @@ class Router:
             [each] for each in routes if each in comparison.existing and not routes[each].awaited
         ]
         for twin_ids in filter(None, (new, *old[:_TRIED_MAX])):
-            create, migrate = Operation(), Operation()
+            create = Operation()
+            migrate = Operation()
             create.create_twin.twin_id = migrate.migrate_twin.twin_id = twin_ids[0]
             create.create_twin.model = known[0] if self._requires_models else ""
             migrate.migrate_twin.model = routes[twin_ids[0]].model
@@ -134,11 +139,12 @@ class Router:
         if record := next(filter(None, map(self._record, series)), None):
             first = record.models[0]
             return ["" if first.startswith(CHECKED_PREFIX) else first, *record.models[:-1]]
-        key = entry.model, frozenset(each.path for each in series)
+        key = entry.model, frozenset(staged_series.path for staged_series in series)
         if key not in self._chains:
             chain = self._chains[key] = [""]
             for other in sorted(versions, key=lambda it: (len(self._lineage(it)), _version(it))):
-                model, lineage = self._library.get(other), self._lineage(other)
+                model = self._library.get(other)
+                lineage = self._lineage(other)
                 is_on_way = self._lineage(chain[-1]) <= lineage <= self._lineage(entry.model)
                 if model and other != entry.model and is_on_way and key[1] & model.parts.keys():
                     chain.append(other)
@@ -150,7 +156,8 @@ class Router:
     def _stages(
         self, route: Route, entry: TwinEntry, series: StagedSeries, hour: Hour
     ) -> Iterator[int]:
-        record, path = self._record(series), series.path
+        record = self._record(series)
+        path = series.path
         models = {PRESENT: route.model, **dict(enumerate(route.models))}
         known = {stage: it for stage, each in models.items() if (it := self._library.get(each))}
         units = {stage: units_of(model.parts.get(path)) for stage, model in known.items()}
@@ -221,16 +228,20 @@ class Router:
     def _hold(self, twin_id: str, model: str, route: Route, stages: set[int]) -> None:
         """Lets a twin get the samples of its model, since it takes none once it is migrated."""
         own = route.models.index(model)
-        others = sorted(it for it in stages if route.models[it] != model)
-        route.closed = {it: _LATER if it > own else _TOO_LATE for it in others} | {PRESENT: _LATER}
-        route.awaited = next((route.models[it] for it in others if it > own), route.model)
+        others = sorted(stage for stage in stages if route.models[stage] != model)
+        route.closed = {other: _LATER if other > own else _TOO_LATE for other in others} | {
+            PRESENT: _LATER
+        }
+        route.awaited = next((route.models[other] for other in others if other > own), route.model)
         self._comparison.staging.routes[twin_id] = route
 
     def plan_writes(self) -> None:
         """Fills `Comparison.stages`, which take the place of these twins' creations."""
         comparison, staging = self._comparison, self._comparison.staging
-        creations = {each.twins[0]: each for each in comparison.creations}
-        writes, updates, routed = defaultdict[int, list[Write]](list), list[Write](), list[str]()
+        creations = {write.twins[0]: write for write in comparison.creations}
+        writes = defaultdict[int, list[Write]](list)
+        updates = list[Write]()
+        routed = list[str]()
         for twin_id, route in staging.routes.items():
             twin = comparison.existing.get(twin_id)
             model = twin.model if twin else None
@@ -244,7 +255,8 @@ class Router:
             routed.append(twin_name(twin_id))
             steps = [(stage, route.models[stage]) for stage in sorted(route.used)]
             for stage, following in (*steps, (PRESENT, route.model)):
-                operation, of_stage = Operation(), writes[stage]
+                operation = Operation()
+                of_stage = writes[stage]
                 change = operation.create_twin if model is None else operation.migrate_twin
                 change.twin_id, change.model = twin_id, following
                 if following != model or stage == PRESENT:  # the last one counts the twin
@@ -273,7 +285,9 @@ class Router:
 
         If that makes it too large for a transaction, an update with them follows.
         """
-        new, migration, update = creation.message().create_twin, Operation(), Operation()
+        new = creation.message().create_twin
+        migration = Operation()
+        update = Operation()
         migration.migrate_twin.twin_id = update.update_twin.twin_id = new.twin_id
         migration.migrate_twin.model = route.model
         bare = self._write(migration, "twins", new.twin_id, route)

@@ -65,7 +65,9 @@ class _Match(NamedTuple):
     def beats(self, other: "_Match") -> bool:
         """Returns whether this sensor explains all that another does, and more."""
         own, others = self.agreeing, other.agreeing
-        return own != others and all(own.get(key, 0) >= it for key, it in others.items())
+        return own != others and all(
+            own.get(key, 0) >= likeness for key, likeness in others.items()
+        )
 
 
 class _Recorded(NamedTuple):
@@ -80,7 +82,8 @@ async def find_second_names(
     comparison: Comparison, recorded: RecordedHours, private: "PrivatePlan | None"
 ) -> _Refusals:
     """Returns by their numbers the cause and detail of their refusal, and offers the remedies."""
-    search, refusals = _Search(comparison, recorded, private), _Refusals()
+    search = _Search(comparison, recorded, private)
+    refusals = _Refusals()
     sensors = defaultdict[str, list[StagedSeries]](list)
     for series in comparison.staging.series.values() if search.known else ():
         for name, form in search.fuller_names(series):
@@ -105,21 +108,25 @@ async def _of_unknown_sensors(
     does one for private series.
     """
     warnings: dict[str, Finding] = {}
-    sensors, refusals = defaultdict[tuple[str, str], list[StagedSeries]](list), _Refusals()
+    sensors = defaultdict[tuple[str, str], list[StagedSeries]](list)
+    refusals = _Refusals()
     for series in comparison.staging.series.values():
         if series.sensor_affixes and series.number not in others and await search.exists(series):
             sensors[series.twin_id, str(series.sensor_affixes)].append(series)
     for (_, form), own in sensors.items():
-        is_public = any((it.twin_id, it.path) in search.known for it in own)
+        is_public = any(
+            (staged_series.twin_id, staged_series.path) in search.known for staged_series in own
+        )
         needs_choice = own[0].needs_sensor_choice and is_public
         if (form in warnings and not needs_choice) or await search.has_common_times(own):
             continue
-        rule, apart = f"{form}={own[0].affixes}", f"{form}={form}"
+        rule = f"{form}={own[0].affixes}"
+        apart = f"{form}={form}"
         if needs_choice:
             comparison.remedies.offer(_UNKNOWN_SENSOR, "own_rename", [apart])
             comparison.remedies.offer(_UNKNOWN_SENSOR, "former_rename", [rule])
             detail = f"if {own[0]} is of this sensor, add --rename {shells.quoted(rule)}"
-            refusals |= {each.number: (_UNKNOWN_SENSOR, detail) for each in own}
+            refusals |= {staged_series.number: (_UNKNOWN_SENSOR, detail) for staged_series in own}
         else:
             warnings[form] = _warning(own[0], rule, apart)
     comparison.warnings += first_few(warnings.values())
@@ -138,7 +145,8 @@ def _warning(series: StagedSeries, rule: str, apart: str) -> Finding:
 
 def _by_period(matches: list[_Match]) -> list[list[_Match]]:
     """Groups the sensors whose times overlap. Others, such as yearly files, may be one."""
-    groups, end_us = list[list[_Match]](), -1
+    groups = list[list[_Match]]()
+    end_us = -1
     for match in sorted(matches, key=lambda it: it.span):
         if match.span[0] >= end_us:
             groups.append([])
@@ -149,7 +157,8 @@ def _by_period(matches: list[_Match]) -> list[list[_Match]]:
 
 def _refusals(matches: list[_Match], comparison: Comparison) -> _Refusals:
     """Offers a former name only to a sensor that fits it better than all others."""
-    claims, refusals = defaultdict[_Key, list[_Match]](list), _Refusals()
+    claims = defaultdict[_Key, list[_Match]](list)
+    refusals = _Refusals()
     for match in sorted(matches, key=lambda it: -sum(it.agreeing.values())):
         for key in match.series:
             claims[key].append(match)
@@ -157,8 +166,9 @@ def _refusals(matches: list[_Match], comparison: Comparison) -> _Refusals:
         rivals = [it for key in match.series for it in claims[key][:2] if it is not match]
         key = max(match.agreeing, key=match.agreeing.__getitem__)
         affixes = match.series[key].affixes
-        rule, again = f"{affixes}={match.former}", f"{affixes}={affixes}"
-        if any(it.beats(match) for it in rivals):
+        rule = f"{affixes}={match.former}"
+        again = f"{affixes}={affixes}"
+        if any(rival.beats(match) for rival in rivals):
             for cause in (_RENAMED, _UNCLEAR):  # it would be next, if its rival took new names
                 comparison.remedies.offer(cause, "new_rename", [again])
             continue
@@ -167,7 +177,7 @@ def _refusals(matches: list[_Match], comparison: Comparison) -> _Refusals:
         comparison.remedies.offer(cause, "former_rename", [rule] * is_clear)
         comparison.remedies.offer(cause, "new_rename", [again])
         detail = _detail(match.series[key], path_name(key[1]), rule)
-        refusals |= {each.number: (cause, detail) for each in match.series.values()}
+        refusals |= {series.number: (cause, detail) for series in match.series.values()}
     return refusals
 
 
@@ -188,10 +198,12 @@ class _Search:
     def __init__(
         self, comparison: Comparison, recorded: RecordedHours, private: "PrivatePlan | None"
     ) -> None:
-        self._staging, self._recorded, self._private = comparison.staging, recorded, private
+        self._staging = comparison.staging
+        self._recorded = recorded
+        self._private = private
         self._naming = Naming(comparison.limits.max_path_depth)  # its names stay out of the plan
-        twins = ((key, whole(each)) for key, each in comparison.existing.items())
-        self.known = {(key, it.name) for key, twin in twins if twin for it in twin.series}
+        twins = ((key, whole(summary)) for key, summary in comparison.existing.items())
+        self.known = {(key, series.name) for key, twin in twins if twin for series in twin.series}
         self._span = cache(self._staging.spool.span)
         self._held: dict[tuple[str, str, int], _Recorded] = {}
         self._held_count = 0
@@ -205,8 +217,10 @@ class _Search:
 
     async def best_match(self, own: list[StagedSeries]) -> _Match | None:
         """Returns the former affixes under which most series of a sensor agree, if any do."""
-        matches = [it for each in own[0].former_affixes if (it := await self._match(own, each))]
-        return max(matches, key=lambda it: sum(it.agreeing.values()), default=None)
+        matches = [
+            it for affixes in own[0].former_affixes if (it := await self._match(own, affixes))
+        ]
+        return max(matches, key=lambda match: sum(match.agreeing.values()), default=None)
 
     async def exists(self, series: StagedSeries) -> bool:
         """Returns whether the ledger has samples of a series, public or private."""
@@ -233,17 +247,20 @@ class _Search:
 
     async def _match(self, own: list[StagedSeries], former: Affixes) -> _Match | None:
         await asyncio.sleep(0)  # Ctrl-C arrives through the event loop
-        by_key = {self._key(it, it.affixes.exchanged(it.name, former)): it for it in own}
-        results = {
-            key: await self._likeness(replace(it, path=key[1]))
-            for key, it in by_key.items()
-            if self._may_be(it, key)
+        by_key = {
+            self._key(series, series.affixes.exchanged(series.name, former)): series
+            for series in own
         }
-        agreeing = {key: it for key, it in results.items() if it >= _Likeness.CONSTANT}
+        results = {
+            key: await self._likeness(replace(series, path=key[1]))
+            for key, series in by_key.items()
+            if self._may_be(series, key)
+        }
+        agreeing = {key: result for key, result in results.items() if result >= _Likeness.CONSTANT}
         least = _Likeness.CLOSE if _Likeness.DIFFERENT in results.values() else _Likeness.CONSTANT
         if max(agreeing.values(), default=0) < least:
             return None
-        times_us = [it for each in own for it in self._span(each.number)]
+        times_us = [it for series in own for it in self._span(series.number)]
         return _Match(former, by_key, agreeing, (min(times_us), max(times_us)))
 
     def _may_be(self, series: StagedSeries, key: _Key) -> bool:
@@ -252,13 +269,16 @@ class _Search:
             return False
         if (other := self._staging.series.get(key)) is None:
             return True
-        earlier, later = sorted(self._span(it.number) for it in (series, other))
+        earlier, later = sorted(
+            self._span(staged_series.number) for staged_series in (series, other)
+        )
         return earlier[1] <= later[0] and earlier[0] < later[0]
 
     async def _likeness(self, series: StagedSeries) -> _Likeness:
         """Compares the first window with common times. The file may have changed a few values."""
         for window in windows(self._staging.spool.staged(series.number, str(series))):
-            shared, differences = Counter[Hashable](), 0
+            shared = Counter[Hashable]()
+            differences = 0
             for hour, (samples, times_us, former) in await self._beside(series, window):
                 for at, value in zip(hour.times_us, hour.values, strict=True):
                     was_corrected = former and sample_identity(at, value) in former
@@ -278,9 +298,12 @@ class _Search:
     ) -> list[tuple[Hour, _Recorded]]:
         """Returns each hour with the ledger's, which is kept for the next sensor."""
         if self._held_count > _HELD_SAMPLES_MAX:
-            self._held, self._held_count = {}, 0
-        hours = {(series.twin_id, series.path, start_of(it)): it for it in window}
-        missing = {key: in_order_of_time(it) for key, it in hours.items() if key not in self._held}
+            self._held = {}
+            self._held_count = 0
+        hours = {(series.twin_id, series.path, start_of(hour)): hour for hour in window}
+        missing = {
+            key: in_order_of_time(hour) for key, hour in hours.items() if key not in self._held
+        }
         totals = await self._recorded.totals(series, [*missing.values()])
         recorded = await self._recorded.samples(series, [*missing.values()], totals)
         former = await self._recorded.former(series, totals)
@@ -289,4 +312,4 @@ class _Search:
                 samples = {(at, identity(it)) for at, it in of_hour}
                 self._held[key] = _Recorded(samples, {at for at, _ in samples}, former.every)
                 self._held_count += len(samples) + 1
-        return [(it, self._held[key]) for key, it in hours.items() if key in self._held]
+        return [(hour, self._held[key]) for key, hour in hours.items() if key in self._held]

@@ -47,9 +47,14 @@ def showing_lines(path: Path, name: str, encoding: str | None) -> Iterator[None]
             start = file.read(_START_BYTES)
         start = _as_utf8(start, unicode_form(path), encoding)
         if b"\0" not in start:
-            headers = [it.options.get("header_row") for q in error.questions for it in q.answers]
-            headers += (each.line for each in error.questions)
-            first = min((each for each in headers if each and isinstance(each, int)), default=0) - 1
+            headers = [
+                answer.options.get("header_row") for q in error.questions for answer in q.answers
+            ]
+            headers += (question.line for question in error.questions)
+            first = (
+                min((header for header in headers if header and isinstance(header, int)), default=0)
+                - 1
+            )
             texts = (it.decode("utf-8-sig", "replace").expandtabs() for it in start.splitlines())
             rows = (
                 (line, [printable(text, _LINE_LENGTH_MAX)])
@@ -71,4 +76,4 @@ def _as_utf8(start: bytes, form: str, given: str | None) -> bytes:
 
 
 def _texts(cells: Sequence[Any]) -> list[str]:
-    return [printable(written(each), _CELL_LENGTH_MAX) for each in cells[:_COLUMNS_MAX]]
+    return [printable(written(cell), _CELL_LENGTH_MAX) for cell in cells[:_COLUMNS_MAX]]

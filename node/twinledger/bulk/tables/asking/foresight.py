@@ -105,7 +105,8 @@ class Foresight:
         if answers and answers[0].options.keys() <= {"gap", "skip_refused"}:
             del answers[1:]  # skipping the marks of gaps would keep no more
         firsts = [self._examples[cause] for cause, _ in self._refused.most_common(_NAMED_MAX)]
-        file, causes = firsts[0].position.file, []
+        file = firsts[0].position.file
+        causes = []
         for position, cause, detail, *_ in firsts:
             where = f"line {position.line}" if position.file == file and position.line else position
             causes.append(f"{self._refused[cause]:,} x {cause} ({where}{detail and ', '}{detail})")
@@ -113,6 +114,6 @@ class Foresight:
         problem = (
             f"{'some' if self._kept else 'all'} of it will be refused: {', and '.join(causes)}"
         )
-        flags = [f"--{key.replace('_', '-')}" for each in answers[:1] for key in each.options]
+        flags = [f"--{key.replace('_', '-')}" for answer in answers[:1] for key in answer.options]
         advice = "correct the file" + (f", or add {' and '.join(flags)}" if flags else "")
         return FileQuestion.of(Position(file), problem, advice, answers)

@@ -76,11 +76,15 @@ def inquire(read: Reader, options: Options, error: LedgerError | None = None) ->
     search.explore(first, (), is_likeliest=True)
     solutions = search.solutions if search.is_complete else []
     questions = [*search.questions.values()]
-    header = next((i for i, it in enumerate(questions) if _is_open_header(it)), len(questions))
+    header = next(
+        (i for i, question in enumerate(questions) if _is_open_header(question)), len(questions)
+    )
     if later := questions[header + 1 :]:
         line = questions[header].answers[0].options.get("header_row")
         # A fault without an answer may only show that this header is the wrong one.
-        questions[header + 1 :] = [_below_header(it, line) for it in later if it.answers]
+        questions[header + 1 :] = [
+            _below_header(question, line) for question in later if question.answers
+        ]
     return Inquiry(questions, search.first_rows, solutions, first.is_table, search.hints)
 
 
@@ -100,7 +104,7 @@ def offered(question: FileQuestion) -> Sequence[FileAnswer]:
 
 
 def _is_open_header(question: FileQuestion) -> bool:
-    return sum("header_row" in each.options for each in offered(question)) > 1
+    return sum("header_row" in answer.options for answer in offered(question)) > 1
 
 
 class _Search:
@@ -118,11 +122,13 @@ class _Search:
     def trial(self, answers: Sequence[FileAnswer]) -> Trial:
         self._readings += 1
         options = self._options
-        for number, each in enumerate(answers):
-            if stand_in := _with_stand_in(each, number):
+        for number, answer in enumerate(answers):
+            if stand_in := _with_stand_in(answer, number):
                 options = stand_in.added_to(options)
         # In a wrong zone, the hour that autumn repeats looks like a contradiction.
-        knows_times = not any(each.blank and "zone" in each.options for each in answers)
+        knows_times = not any(
+            file_answer.blank and "zone" in file_answer.options for file_answer in answers
+        )
         try:
             return try_reading(self._read, options, knows_times=knows_times)
         except LedgerError as error:
@@ -134,31 +140,42 @@ class _Search:
         self, question: FileQuestion, given: Sequence[FileAnswer]
     ) -> FileQuestion:
         """Puts first a line below which the table has times, if the question is for its header."""
-        for each in question.answers[: READINGS_MAX // 2] if _is_open_header(question) else ():
-            later = _Search(self._read, self._options).trial((*given, each)).questions
-            if all(it.answers and "start" not in it.options for it in later):
-                others = (it for it in question.answers if it is not each)
-                return question._replace(answers=(each, *others))
+        for answer in question.answers[: READINGS_MAX // 2] if _is_open_header(question) else ():
+            later = _Search(self._read, self._options).trial((*given, answer)).questions
+            if all(
+                file_question.answers and "start" not in file_question.options
+                for file_question in later
+            ):
+                others = (
+                    file_answer for file_answer in question.answers if file_answer is not answer
+                )
+                return question._replace(answers=(answer, *others))
         return question
 
     def _with_one_start(self, question: FileQuestion, given: Sequence[FileAnswer]) -> FileQuestion:
         """Offers only a file's first part if it needs a start, since each part has its own."""
-        for each in (it for it in question.answers if it.options == {"parts": "first"}):
-            later = _Search(self._read, self._options).trial((*given, each)).questions
-            likeliest = (answer.options for it in later for answer in it.answers[:1])
+        for file_answer in (it for it in question.answers if it.options == {"parts": "first"}):
+            later = _Search(self._read, self._options).trial((*given, file_answer)).questions
+            likeliest = (
+                answer.options for file_question in later for answer in file_question.answers[:1]
+            )
             if any(it.get("start") for it in (self._options, *likeliest)):
                 advice = "add --parts first, and import each later part with its --header-row"
                 text = f"{question.problem}, and each part has its own start: {advice}"
-                return question._replace(text=text, advice=advice, answers=(each,))
+                return question._replace(text=text, advice=advice, answers=(file_answer,))
         return question
 
     def _worded(self, question: FileQuestion, given: Sequence[FileAnswer]) -> FileQuestion:
         """Returns a question that neither repeats an earlier problem nor quotes a made-up start."""
         first = question.answers[0] if question.answers else FileAnswer("", {})
-        is_repeat = any(each.problem == question.problem for each in self.questions.values())
+        is_repeat = any(
+            file_question.problem == question.problem for file_question in self.questions.values()
+        )
         if is_repeat and first.is_mere_blank:
             problem = f"it also needs {first.label}"
-        elif "zone" in first.options and any(it.blank and "start" in it.options for it in given):
+        elif "zone" in first.options and any(
+            answer.blank and "start" in answer.options for answer in given
+        ):
             problem = "the start needs a zone"
         else:
             return question
@@ -166,29 +183,42 @@ class _Search:
 
     def explore(self, trial: Trial, given: Sequence[FileAnswer], *, is_likeliest: bool) -> None:
         if is_likeliest:
-            ranked = [self._with_likely_header(each, given) for each in trial.questions]
-            trial = trial._replace(questions=[self._with_one_start(it, given) for it in ranked])
+            ranked = [
+                self._with_likely_header(file_question, given) for file_question in trial.questions
+            ]
+            trial = trial._replace(
+                questions=[self._with_one_start(file_question, given) for file_question in ranked]
+            )
             self.hints = trial.hints
             self.first_rows = self.first_rows or trial.first_rows
-            for each in trial.questions:
-                self.questions.setdefault((each.file, each.form), self._worded(each, given))
+            for question in trial.questions:
+                self.questions.setdefault(
+                    (question.file, question.form), self._worded(question, given)
+                )
         # A question stays open in a trial if nothing can stand in for its blank.
-        untried = [each for each in given if not _with_stand_in(each)]
-        questions = [it for it in trial.questions if not any(a in untried for a in it.answers)]
+        untried = [answer for answer in given if not _with_stand_in(answer)]
+        questions = [
+            file_question
+            for file_question in trial.questions
+            if not any(a in untried for a in file_question.answers)
+        ]
         answerable = [
-            it for it in questions if it.answers and not any(a in given for a in it.answers)
+            file_question
+            for file_question in questions
+            if file_question.answers and not any(a in given for a in file_question.answers)
         ]
         if questions and not answerable:
             self.is_complete &= not is_likeliest
             return
         choices = [*islice(_combinations(answerable, ()), SOLUTIONS_MAX + 1)]
         for index, choice in enumerate(choices):
-            answers, is_first = (*given, *choice), is_likeliest and not index
+            answers = (*given, *choice)
+            is_first = is_likeliest and not index
             self.is_complete &= len(self.solutions) + len(choices) - index <= SOLUTIONS_MAX
             if not (is_first or self.is_complete):
                 return
             # A register's row is refused for its first bad cell, which may hide others.
-            may_hide = "id" in self._options or any("id" in each.options for each in given)
+            may_hide = "id" in self._options or any("id" in answer.options for answer in given)
             if (trial.is_read and not may_hide) or not choice:
                 self.solutions.append(answers)
             elif self._readings < READINGS_MAX:
@@ -206,8 +236,8 @@ def _combinations(
     elif questions[0].depends_on(given):
         yield from _combinations(questions[1:], given)
     else:
-        for each in offered(questions[0]):
-            yield from _combinations(questions[1:], (*given, each))
+        for answer in offered(questions[0]):
+            yield from _combinations(questions[1:], (*given, answer))
 
 
 def _with_stand_in(answer: FileAnswer, number: int = 0) -> FileAnswer | None:

@@ -69,7 +69,8 @@ class Remedies:
             self.offer(refusal.cause, "time", times.split("\n"))
         if not (cell := refusal.cell):
             return
-        cause, options = refusal.cause, advised_options(refusal.cause)
+        cause = refusal.cause
+        options = advised_options(refusal.cause)
         is_word = cell.startswith("#") or not any(map(str.isdigit, cell))
         if "gap" in options and is_word and len({cell, *self.values(cause, "gap")}) <= _MARKS_MAX:
             self.offer(cause, "gap", [cell])
@@ -85,7 +86,7 @@ class Remedies:
             keeping, rest = self._keeping(counts, kept, options)
             if keeping and (answer := together(*keeping, *_skipping(rest))) not in answers:
                 answers.append(answer)
-        answers.sort(key=lambda it: "skip_refused" in it.options)
+        answers.sort(key=lambda file_answer: "skip_refused" in file_answer.options)
         return answers + (_skipping(sum(counts.values()), kept) if kept else [])
 
     def _keeping(

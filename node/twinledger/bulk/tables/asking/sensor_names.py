@@ -47,7 +47,8 @@ class SensorNames:
     def _check(self, run: SampleRun, source: Reader, own: dict[_Key, _Seen]) -> None:
         for header in dict(run.sensor):
             name = " ".join(it for above, it in run.sensor if above == header)
-            key, this = (run.twin, run.series, folded(header)), _Seen(name, run.file, source)
+            key = (run.twin, run.series, folded(header))
+            this = _Seen(name, run.file, source)
             if len(seen := self._seen.setdefault(key, {})) < _NAMES_MAX:
                 seen.setdefault(name, this)
             others = (each for each in seen.values() if each.source is not source)
@@ -62,7 +63,8 @@ def _question(series: str, header: str, this: _Seen, other: _Seen) -> FileQuesti
     apart = f"add --group-by {argument(header)}"
     options: dict[str, object] = {"group_by": [header]}
     if not header:
-        apart, options = "give each a twin of its own, add --combine apart", {"combine": "apart"}
+        apart = "give each a twin of its own, add --combine apart"
+        options = {"combine": "apart"}
     return FileQuestion.of(
         Position(this.file),
         f"{quoted(series)} is of {quoted(this.name)} here, and of {quoted(other.name)} in {where}",

@@ -33,7 +33,8 @@ class SharedParts:
 
     def checked(self, source: Hashable, read: Reader, mapping: TableMapping) -> Iterator[Record]:
         """Yields the records of one source. Raises FILE_AMBIGUOUS, or with --sum BAD_REQUEST."""
-        own, shared = dict[Hashable, str](), list[FileQuestion]()
+        own = dict[Hashable, str]()
+        shared = list[FileQuestion]()
         try:
             for record in read(mapping):
                 if isinstance(record, (TwinEntry, RelationshipEntry)) and record.is_from_table:
@@ -78,6 +79,6 @@ class SharedParts:
 
 def _with_shared(own: Sequence[FileQuestion], shared: FileQuestion) -> list[FileQuestion]:
     """Makes one question of a shared part and of repeats in a table, which cannot add up now."""
-    repeats = [it.problem for it in own if it.options == ("sum",)]
-    others = [it for it in own if it.options != ("sum",)]
+    repeats = [question.problem for question in own if question.options == ("sum",)]
+    others = [question for question in own if question.options != ("sum",)]
     return [*others, shared._replace(text="; ".join([*repeats, shared.text]))]

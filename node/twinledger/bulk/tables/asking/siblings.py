@@ -33,15 +33,23 @@ def read_beside_others(
     except FileAmbiguous as error:
         questions = questions_of(error)
         groups = {_answers(questions): [table]}
-        for other in (each for each in readers if each != table):
+        for other in (reader for reader in readers if reader != table):
             groups.setdefault(_asked(readers[other], mapping), []).append(other)
             yield Gaps(0)  # the caller may have been cancelled
         common = frozenset.intersection(*groups)
         shared = [
-            each._replace(answers=tuple(it for it in each.answers if repr(it.options) in common))
-            for each in questions
-            if all(repr(it.options) in common for it in offered(each))
-        ] or [it for it in questions if it.options == ("sum",) and _all_take(it, readers, mapping)]
+            question._replace(
+                answers=tuple(
+                    answer for answer in question.answers if repr(answer.options) in common
+                )
+            )
+            for question in questions
+            if all(repr(answer.options) in common for answer in offered(question))
+        ] or [
+            question
+            for question in questions
+            if question.options == ("sum",) and _all_take(question, readers, mapping)
+        ]
         asked = ambiguity(shared or [_in_groups(questions[0], [*groups.values()], kind)])
         asked.first_rows = error.first_rows
         raise asked from None
@@ -50,9 +58,9 @@ def read_beside_others(
 def only_answers(kind: str, groups: Iterable[list[str]]) -> list[FileAnswer]:
     """Returns the answers that each choose a group of tables, or one sheet."""
     if kind == "sheet":
-        answers = (FileAnswer(f"only {it} for now", {kind: it}) for each in groups for it in each)
+        answers = (FileAnswer(f"only {it} for now", {kind: it}) for group in groups for it in group)
     else:
-        answers = (FileAnswer(f"only {listed(it)} for now", {kind: it}) for it in groups)
+        answers = (FileAnswer(f"only {listed(group)} for now", {kind: group}) for group in groups)
     return [*islice(answers, _GROUPS_MAX)]
 
 
@@ -76,7 +84,7 @@ def _asked(read: Reader, mapping: TableMapping) -> frozenset[str]:
 
 
 def _answers(questions: list[FileQuestion]) -> frozenset[str]:
-    return frozenset(repr(it.options) for each in questions for it in each.answers)
+    return frozenset(repr(answer.options) for question in questions for answer in question.answers)
 
 
 def _in_groups(question: FileQuestion, groups: list[list[str]], kind: str) -> FileQuestion:

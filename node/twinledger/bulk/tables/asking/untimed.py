@@ -28,7 +28,7 @@ def asking_for_names(
     try:
         yield
     except FileAmbiguous as error:
-        asked = {key for each in error.questions for key in each.options}
+        asked = {key for question in error.questions for key in question.options}
         if mapping.given().keys() <= _OF_ANY_TABLE and asked & {"header_row", "time"}:
             ask_for_names(open_table, mapping)
         raise
@@ -61,4 +61,6 @@ def _columns_of_names(table: Table) -> list[int]:
     ):
         return []
     words = ({it for it in each if it and kind_of(it) is Kind.WORD} for each in block.columns)
-    return [i for i, it in enumerate(words) if 2 * len(it) > len(block.lines) + len(block.misfits)]
+    return [
+        i for i, word in enumerate(words) if 2 * len(word) > len(block.lines) + len(block.misfits)
+    ]

@@ -74,11 +74,11 @@ def headed_table(
         remarks,
         heading=heading,
         unsorted=blocks,
-        below_header=[each.row[1] for each in heading.rows[1:]],
+        below_header=[row.row[1] for row in heading.rows[1:]],
         tail=tail,
     )
     table.group_units, table.group_titles = group_units(heading, footer_in(tail, heading))
-    table.titles = [" ".join(each.filled) for each in heading.titles]
+    table.titles = [" ".join(title.filled) for title in heading.titles]
     for upper, lower in pairwise(heading.titles):  # a small table of settings
         pairs = zip(upper.texts[1:], lower.texts[1:], strict=False)
         table.titles += (f"{key}: {it}" for key, it in pairs if UNIT_HEADER.fullmatch(key))
@@ -86,9 +86,9 @@ def headed_table(
         table.heading_remarks.append(f"{count} title row{'s' * (count > 1)}")
     if not any(heading.header):
         table.heading_remarks.append(NO_HEADER)
-    table.units = [list(map(written, each.row[1])) for each in heading.units]
+    table.units = [list(map(written, unit.row[1])) for unit in heading.units]
     # A row with more cells than the header may have its units in any column.
-    table.units = [it for it in table.units if not any(it[len(heading.header) :])]
+    table.units = [unit for unit in table.units if not any(unit[len(heading.header) :])]
     table.notes += heading.notes()
     return table
 
@@ -115,12 +115,14 @@ class Body:
         self._heading = heading
         self._known = set(map(essence, heading.rows))
         # Between rows that spaces separate, a heading comes word by word.
-        words = (tuple(" ".join(each.filled).split()) for each in heading.rows)
-        self._known.update(each for each in words if len(each) > len(heading.header))
-        self._titles = {heading.title(it) for it in heading.titles if not it.hides_readings}
-        labels = [*heading.titles, *(it for it in heading.rows[1:] if len(it.filled) == 1)]
+        words = (tuple(" ".join(row.filled).split()) for row in heading.rows)
+        self._known.update(word for word in words if len(word) > len(heading.header))
+        self._titles = {
+            heading.title(title) for title in heading.titles if not title.hides_readings
+        }
+        labels = [*heading.titles, *(row for row in heading.rows[1:] if len(row.filled) == 1)]
         self._title_words = set(map(_first_word, labels)) - {""}
-        self._has_dated_title = any(each.is_date_line for each in heading.titles)
+        self._has_dated_title = any(title.is_date_line for title in heading.titles)
         self._label = labels[-1] if labels else None
         self._names = set(map(folded, heading.header)) - {""}
         self._waiting: list[Shape] = []
@@ -140,7 +142,7 @@ class Body:
         for block in blocks:
             if heading.short_width and not heading.is_confirmed:
                 # With numbers in the last columns, the short rows may lack any of theirs.
-                last = {cell for it in block.columns[heading.short_width :] for cell in it}
+                last = {cell for column in block.columns[heading.short_width :] for cell in column}
                 if NUMBER in map(form_of, last):
                     raise heading.misfit_error(name, heading.short_width)
             if not self._waiting and self._is_plain(block):
@@ -190,7 +192,8 @@ class Body:
                 is_footer = is_footer or is_apart or len(row.filled) == 1 or row.label.endswith(":")
                 kind = FOOTERS if is_footer else ""
             self._put(row, kind)
-            is_footer, line = is_footer or kind == SUMS, row.line
+            is_footer = is_footer or kind == SUMS
+            line = row.line
         self._waiting, block = [], self._taken()
         return block._replace(misfits=[*self._heading.strays, *block.misfits])
 
@@ -205,7 +208,8 @@ class Body:
             return False
         cells = block.columns[heading.anchor.column]
         try:
-            least, most = min(cells), max(cells)
+            least = min(cells)
+            most = max(cells)
         except TypeError:  # texts among typed numbers
             return False
         has_digits = not isinstance(least, str) or (least >= "0" and most < ":")
@@ -213,7 +217,8 @@ class Body:
 
     def _taken(self) -> Block:
         block = self._heading.block(self._rows, self._remarks)
-        self._rows, self._remarks = [], []
+        self._rows = []
+        self._remarks = []
         return block
 
     def _put(self, row: Shape, kind: str) -> None:
@@ -234,7 +239,9 @@ class Body:
                     and not self._may_be_data(row)
                 )
                 self._put(row, self._kind(row) or COMMENTS * is_message)
-            self._waiting, self._waiting_cells, self._header = [], 0, None
+            self._waiting = []
+            self._waiting_cells = 0
+            self._header = None
 
     def _is_day(self, row: Shape) -> bool:
         return bool(self._heading.anchor) and not self._heading.is_dated and row.is_date_line
@@ -275,21 +282,23 @@ class Body:
         waiting = self._waiting
         last_header = max((it.line for it in waiting if essence(it) in self._known), default=0)
         self.begins_again = bool(last_header) and self._contradicts_first(row)
-        for each in waiting:
-            if self._kind(each) in (HEADINGS, SUMS) or each.is_rule:
+        for shape in waiting:
+            if self._kind(shape) in (HEADINGS, SUMS) or shape.is_rule:
                 continue
-            if self._is_day(each) and not (each.line < last_header and self._has_dated_title):
+            if self._is_day(shape) and not (shape.line < last_header and self._has_dated_title):
                 continue
-            is_title = each.line < last_header or self._is_like_title(each)
-            is_title = is_title and not self._may_be_data(each)
-            if is_title or self._is_heading(each, row):
-                return self._split(each.line, row)
+            is_title = shape.line < last_header or self._is_like_title(shape)
+            is_title = is_title and not self._may_be_data(shape)
+            if is_title or self._is_heading(shape, row):
+                return self._split(shape.line, row)
         return self.begins_again and self._split(last_header, row)
 
     def _split(self, line: int, row: Shape) -> bool:
         """Begins the next part, at this line or above it."""
         waiting = self._waiting
-        start = next(i for i, it in enumerate(waiting) if it.line == line or not self._ends(it))
+        start = next(
+            i for i, shape in enumerate(waiting) if shape.line == line or not self._ends(shape)
+        )
         self._waiting, self.next_part = waiting[:start], [*waiting[start:], row]
         return True
 
@@ -299,7 +308,7 @@ class Body:
             return False
         first = Shape(self._first)
         pairs = zip(first.texts, row.texts, first.forms, row.forms, strict=False)
-        changed = {it for old, new, *forms in pairs if old != new for it in forms}
+        changed = {form for old, new, *forms in pairs if old != new for form in forms}
         return NUMBER in changed and changed <= {NUMBER, EMPTY}
 
     def _is_like_title(self, row: Shape) -> bool:
@@ -322,7 +331,8 @@ class Body:
 
     def _is_heading(self, row: Shape, below: Shape) -> bool:
         """Returns whether a row has other names or units for the row below it."""
-        anchor, shared = self._heading.anchor, self._names & set(map(folded, row.filled))
+        anchor = self._heading.anchor
+        shared = self._names & set(map(folded, row.filled))
         if anchor is None:
             key = self._heading.key
             is_in_place = (key, key) in zip(self._heading.header, row.texts, strict=False)
@@ -338,7 +348,9 @@ class Body:
         return is_whole or len(shared) > 1 or (row.width > 1 and 2 * row.unit_share(numbers) >= 1)
 
     def _question(self, name: str) -> LedgerError:
-        new = [it for it in self.next_part if self._kind(it) != HEADINGS and not it.is_rule]
+        new = [
+            shape for shape in self.next_part if self._kind(shape) != HEADINGS and not shape.is_rule
+        ]
         answers = [
             FileAnswer("each part has series of its own", {"parts": "apart"}),
             FileAnswer(

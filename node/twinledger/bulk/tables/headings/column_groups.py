@@ -32,10 +32,12 @@ def footer_in(tail: Sequence[Row], heading: Heading) -> list[str]:
             return not heading.is_data(row.row[1])
         return len(row.filled) == 1 and " " in row.label
 
-    rows = takewhile(is_below, (it for it in map(Shape, tail[::-1][:TAIL_ROWS]) if it.filled))
+    rows = takewhile(
+        is_below, (shape for shape in map(Shape, tail[::-1][:TAIL_ROWS]) if shape.filled)
+    )
     repeated = {*map(essence, (*heading.titles, *heading.rows))}
-    texts = (it for it in rows if not it.has_data and essence(it) not in repeated)
-    return [_setting(it, heading) or " ".join(it.filled) for it in texts][::-1]
+    texts = (shape for shape in rows if not shape.has_data and essence(shape) not in repeated)
+    return [_setting(text, heading) or " ".join(text.filled) for text in texts][::-1]
 
 
 def group_units(heading: Heading, footer: Sequence[str]) -> tuple[dict[int, str], set[str]]:
@@ -43,10 +45,15 @@ def group_units(heading: Heading, footer: Sequence[str]) -> tuple[dict[int, str]
 
     In a row above the header, a column's own group displaces the other units of its quantity.
     """
-    settings = {it: text for it in heading.titles if (text := _setting(it, heading))}
-    upper = [it for it in heading.titles[-_UPPER_ROWS_MAX:] if it.width > 1 and not it.has_data]
-    units, titles = _as_titles([*settings.values(), *footer], heading), set[str]()
-    for row in (it for it in (*upper, *heading.rows) if it not in settings):
+    settings = {shape: text for shape in heading.titles if (text := _setting(shape, heading))}
+    upper = [
+        shape
+        for shape in heading.titles[-_UPPER_ROWS_MAX:]
+        if shape.width > 1 and not shape.has_data
+    ]
+    units = _as_titles([*settings.values(), *footer], heading)
+    titles = set[str]()
+    for row in (shape for shape in (*upper, *heading.rows) if shape not in settings):
         spread = dict(_spread_units(row, heading, is_upper=row in upper))
         pooled: list[str] = []
         if row in upper and len({it for each in spread.values() for it in each}) > 1:
@@ -70,7 +77,8 @@ def _may_be_centred(cells: Sequence[str], heading: Heading) -> bool:
 
 def _as_titles(lines: Sequence[str], heading: Heading) -> dict[int, list[str]]:
     headers = dict(enumerate(heading.header))
-    named, of_all = stated_units(lines, headers, only_named=True), possible_units(lines, headers)
+    named = stated_units(lines, headers, only_named=True)
+    of_all = possible_units(lines, headers)
     return {i: [of_title(bare_symbol(named[i][0])) if i in named else of_all] for i in headers}
 
 
@@ -78,7 +86,8 @@ def _setting(row: Shape, heading: Heading) -> str:
     """Returns "Level unit,m" as a title; nothing for other rows, or for "Air handling unit,F"."""
     if not (row.filled[1:] == [row.at(1)] and UNIT_HEADER.fullmatch(row.label)):
         return ""
-    title, subject = f"{row.label.rstrip(':= ')}: {row.at(1)}", words(row.label).rpartition(" ")[0]
+    title = f"{row.label.rstrip(':= ')}: {row.at(1)}"
+    subject = words(row.label).rpartition(" ")[0]
     is_unit = row.at(1)[1:] or is_general(subject) or subject in map(words, heading.header)
     return title if is_unit and unit_titles([title]) else ""
 
@@ -86,7 +95,8 @@ def _setting(row: Shape, heading: Heading) -> str:
 def _spread_units(
     row: Shape, heading: Heading, *, is_upper: bool
 ) -> Iterator[tuple[int, list[str]]]:
-    cells, last = essence(row), list[str]()
+    cells = essence(row)
+    last = list[str]()
     if not is_upper and all(cells) and len(cells) >= len(heading.header):
         return
     has_facts = is_upper and _has_facts(row)
@@ -96,8 +106,8 @@ def _spread_units(
             is_time = is_anchor or TIME_HEADER.fullmatch(folded(name))
             units = [own] if row in heading.units and unit_like(own) else _units_in(own)
             if has_facts and "_" not in own:
-                units = [it for it in units if it != own and not is_mere_word(it)]
-            last = [] if is_time else [of_title(bare_symbol(it)) for it in units]
+                units = [unit for unit in units if unit != own and not is_mere_word(unit)]
+            last = [] if is_time else [of_title(bare_symbol(unit)) for unit in units]
         if is_upper or not own:
             yield column, last
 

@@ -30,12 +30,12 @@ def names_in(row: Shape) -> list[str]:
 
 def names_in_titles(titles: Sequence[Shape], width: int) -> list[str]:
     """Returns the names in a list such as "Column 2: Flow", or in a line with another separator."""
-    lines = [" ".join(each.filled) for each in titles]
-    listed = [each for each in map(_LISTED.fullmatch, lines) if each]
-    if [int(each[1]) for each in listed] == [*range(1, width + 1)]:
-        return [each[2] for each in listed]
+    lines = [" ".join(title.filled) for title in titles]
+    listed = [match for match in map(_LISTED.fullmatch, lines) if match]
+    if [int(match[1]) for match in listed] == [*range(1, width + 1)]:
+        return [match[2] for match in listed]
     for line, mark in product(lines[-1:], "\t;,"):
-        names = [each.strip() for each in line.split(mark)]
+        names = [part.strip() for part in line.split(mark)]
         if len(names) == width + 1 and all(map(names_time, names[:2])):
             names[:2] = [" ".join(names[:2])]
         if len(names) == width and names_time(names[0]) and not Shape((0, names)).has_data:
@@ -65,7 +65,7 @@ def completed_names(
             if not names[index] and index not in values and names_time(text):
                 names[index] = text
     counts = Counter(names)
-    equal = [i for i, it in enumerate(names) if (counts[it] > 1 if it else i and i in values)]
+    equal = [i for i, name in enumerate(names) if (counts[name] > 1 if name else i and i in values)]
     chosen = {each.partition("=")[0] for each in (*mapping.column, *mapping.ignore)}
     # If columns are chosen by number, the one that remains keeps its plain name.
     if not equal or any(str(each + 1) in chosen for each in equal):
@@ -88,14 +88,14 @@ def _attempts(
     if all(_OF_NEIGHBOUR.fullmatch(names[each]) for each in equal):
         if not names[equal[0] - 1] or names_time(names[equal[0] - 1]):
             return  # they stand before their values
-        owners = _spread(["" if _OF_NEIGHBOUR.fullmatch(each) else each for each in names])
+        owners = _spread(["" if _OF_NEIGHBOUR.fullmatch(name) else name for name in names])
         yield _joined(names, equal, owners, "{1} {0}")
     for row in (*upper[:1], *heading.rows[1:], *upper[1:]):
         if row.is_rule or len(row.filled) == 1:
             continue
         cells = [*names_in(row), *[""] * len(names)]
         if row in heading.units and 2 * row.unit_share(equal) >= 1:
-            yield _joined(names, equal, [each.strip("[]()") for each in cells], "{0} [{1}]")
+            yield _joined(names, equal, [cell.strip("[]()") for cell in cells], "{0} [{1}]")
         elif row in heading.rows:
             firsts = [each - 1 for each in equal if not names[each] and each - 1 in every]
             yield _joined(_spread(names) if firsts else names, [*equal, *firsts], cells, "{0} {1}")
@@ -108,7 +108,9 @@ def _attempts(
                 yield _joined(names, columns, parts, "{1} {0}")
     counts = Counter(names)
     if equal[0] - 1 in every and all(names[i] and counts[names[i]] >= _GROUPS_MIN for i in equal):
-        yield _joined(names, equal, _spread([it * (counts[it] == 1) for it in names]), "{1} {0}")
+        yield _joined(
+            names, equal, _spread([name * (counts[name] == 1) for name in names]), "{1} {0}"
+        )
 
 
 def _joined(names: list[str], columns: list[int], parts: Sequence[str], form: str) -> list[str]:
@@ -119,4 +121,4 @@ def _joined(names: list[str], columns: list[int], parts: Sequence[str], form: st
 def _spread(cells: Sequence[str]) -> list[str]:
     """Repeats each cell in the empty ones to its right, as a merged cell is meant."""
     last = ""
-    return [last := each or last for each in cells]
+    return [last := cell or last for cell in cells]

@@ -43,7 +43,9 @@ def find_heading(name: str, rows: Iterable[Row], mapping: TableMapping) -> Headi
     Raises:
         LedgerError: FILE_UNREADABLE if there are none; FILE_AMBIGUOUS; BAD_REQUEST.
     """
-    rest, titles, head = map(Shape, rows), list[Shape](), list[Shape]()
+    rest = map(Shape, rows)
+    titles = list[Shape]()
+    head = list[Shape]()
     for row in rest:
         if row.line >= (mapping.header_row or 0):
             head = [row, *islice(rest, HEAD_ROWS - 1)]
@@ -59,7 +61,11 @@ def find_heading(name: str, rows: Iterable[Row], mapping: TableMapping) -> Headi
     elif (
         mapping.id
         or mapping.source_column
-        or any(names_relationships(it.texts) for it in head if not it.has_data or it is head[0])
+        or any(
+            names_relationships(shape.texts)
+            for shape in head
+            if not shape.has_data or shape is head[0]
+        )
     ):
         heading = _of_register(head, mapping)
     else:
@@ -76,7 +82,7 @@ def find_heading(name: str, rows: Iterable[Row], mapping: TableMapping) -> Headi
 def names_a_column(cells: Sequence[str], mapping: TableMapping) -> bool:
     """Returns whether a row has the header of times, or one that the options name."""
     wanted = {folded(each) for each in (mapping.id, mapping.source_column, *mapping.time) if each}
-    names = {folded(each) for each in cells if not each.isdecimal()}
+    names = {folded(cell) for cell in cells if not cell.isdecimal()}
     if wanted & names:
         return True
     return not (mapping.id or mapping.source_column) and any(map(TIME_HEADER.fullmatch, names))
@@ -94,7 +100,7 @@ def names_relationships(cells: Sequence[str]) -> bool:
 
 
 def _ends_in_data(head: Sequence[Shape]) -> bool:
-    last = Counter(each.anchor for each in head[-HEAD_ROWS // 4 :])
+    last = Counter(shape.anchor for shape in head[-HEAD_ROWS // 4 :])
     anchor, count = last.most_common(1)[0]
     return anchor not in (None, Anchor(NUMBER, 1)) and count > HEAD_ROWS // 5
 
@@ -105,7 +111,9 @@ def _data_section(head: Sequence[Shape]) -> int:
         if TIME in row.forms[:2] and NUMBER in row.forms:
             break
         if _DATA_SECTION.fullmatch(row.label):
-            is_dated = any(it.forms.startswith(TIME) for it in head[index:][:HEADING_ROWS_MAX])
+            is_dated = any(
+                shape.forms.startswith(TIME) for shape in head[index:][:HEADING_ROWS_MAX]
+            )
             return index if is_dated and 2 * index < len(head) else 0
     return 0
 
@@ -115,14 +123,14 @@ def _heading(head: Sequence[Shape], header: int | None, first: int) -> Heading:
     data = head[first:]
     breaks = sum(len(re.findall(r"\r\n?|\n", str(each))) for each in head[-1].row[1])
     first_line = data[0].line if data else head[-1].line + 1 + breaks
-    widths = Counter(each.width for each in data)
+    widths = Counter(shape.width for shape in data)
     if header is None:
         width = widths.most_common(1)[0][0]
         return Heading([""] * width, {width}, first_line, list(head[:first]))
     names = names_in(head[header])
     # Either the header or the rows of data may end with spare separators.
     width = max(widths, key=lambda it: (widths[it], it == len(names)), default=len(names))
-    spare = (cell for it in data if it.width == width for cell in it.row[1][len(names) :])
+    spare = (cell for shape in data if shape.width == width for cell in shape.row[1][len(names) :])
     if any(names[width:]) or any(map(written, spare)):
         width = len(names)
     padded = [*names, *[""] * width][:width]
@@ -132,7 +140,7 @@ def _heading(head: Sequence[Shape], header: int | None, first: int) -> Heading:
 def _of_register(head: Sequence[Shape], mapping: TableMapping) -> Heading:
     if mapping.header_row == 0:
         return _heading(head, None, 0)
-    fullest = max(len(each.filled) for each in head)
+    fullest = max(len(shape.filled) for shape in head)
     full = [i for i, row in enumerate(head) if 2 * len(row.filled) > fullest] or [0]
     named = (
         i
@@ -140,8 +148,9 @@ def _of_register(head: Sequence[Shape], mapping: TableMapping) -> Heading:
         if names_a_column(head[i].texts, mapping) or names_relationships(head[i].texts)
     )
     header = 0 if mapping.header_row else next(named, full[0])
-    names, wanted = head[header].texts, folded(mapping.id or mapping.source_column or "source")
-    key = next((i for i, it in enumerate(names) if wanted in (folded(it), str(i + 1))), None)
+    names = head[header].texts
+    wanted = folded(mapping.id or mapping.source_column or "source")
+    key = next((i for i, name in enumerate(names) if wanted in (folded(name), str(i + 1))), None)
     columns = range(len(names))
 
     def is_units(row: Shape) -> bool:
@@ -156,9 +165,13 @@ def _of_register(head: Sequence[Shape], mapping: TableMapping) -> Heading:
             and not row.label[0].isdigit()
         )
 
-    below = [*takewhile(lambda it: is_units(it) or is_types(it) or it.is_rule, head[header + 1 :])]
+    below = [
+        *takewhile(
+            lambda shape: is_units(shape) or is_types(shape) or shape.is_rule, head[header + 1 :]
+        )
+    ]
     heading = _heading(head, header, header + 1 + len(below))
-    heading.units = [each for each in below if is_units(each) and not each.is_rule]
+    heading.units = [shape for shape in below if is_units(shape) and not shape.is_rule]
     heading.key = "" if key is None else names[key]
     return heading
 
@@ -172,16 +185,19 @@ def _of_samples(name: str, head: Sequence[Shape], mapping: TableMapping) -> Head
         named = (i for i, row in enumerate(head) if names_a_column(row.texts, mapping))
         index = 0 if start else next(named, 0)
         return _heading(head, index, index + 1)
-    sure, anchor = data[0] + skipped, data[1]
+    sure = data[0] + skipped
+    anchor = data[1]
     above = Above(head, sure, anchor)
     header = above.header(name, mapping) if mapping.header_row is None else 0 if start else None
     first = above.first_data(header)
     # The rows below another header, and footers, say nothing about this table's width.
-    run = list(takewhile(lambda it: it.anchor or len(it.filled) == 1, head[sure:]))
-    run = [each for each in run if each.anchor]
+    run = list(takewhile(lambda shape: shape.anchor or len(shape.filled) == 1, head[sure:]))
+    run = [shape for shape in run if shape.anchor]
     heading = _heading([*head[:sure], *run], header, first)
     heading.anchor = anchor
-    strays = [each.row for each in heading.titles if each.hides_readings and not each.is_comment]
+    strays = [
+        title.row for title in heading.titles if title.hides_readings and not title.is_comment
+    ]
     heading.strays = strays if strays[1:] and not start else []
     if header is None:
         if mapping.header_row is None:
@@ -190,7 +206,9 @@ def _of_samples(name: str, head: Sequence[Shape], mapping: TableMapping) -> Head
     heading.header = realigned(heading.header, run, anchor.column)
     _fit_width(heading, run, anchor)
     _check_width(name, heading, run, mapping)
-    upper = list(takewhile(lambda it: it.width > 1, head[:header][: -HEADING_ROWS_MAX - 1 : -1]))
+    upper = list(
+        takewhile(lambda shape: shape.width > 1, head[:header][: -HEADING_ROWS_MAX - 1 : -1])
+    )
     heading.units = _unit_rows(above, upper, head[header + 1 : first], anchor)
     plain = heading.header
     if len(heading.header) <= head[header].width or not heading.header[-1]:
@@ -204,25 +222,36 @@ def _unit_rows(
     above: Above, upper: Sequence[Shape], lower: Sequence[Shape], anchor: Anchor
 ) -> list[Shape]:
     """Returns the rows above and below the header that may hold units, the likeliest first."""
-    below = [it for it in lower if it.width > 1 and not (it.is_rule or it.is_types(above.values))]
-    stated = [it for it in upper if UNIT_HEADER.fullmatch(it.at(0)) and above.covers(it)]
+    below = [
+        shape
+        for shape in lower
+        if shape.width > 1 and not (shape.is_rule or shape.is_types(above.values))
+    ]
+    stated = [
+        shape for shape in upper if UNIT_HEADER.fullmatch(shape.at(0)) and above.covers(shape)
+    ]
     stated = [it for it in stated if it.filled[2:] or not above.values[1:]]  # else a mere title
     stated += [
-        it
-        for it in upper[:1]
-        if not it.at(anchor.column) and above.is_units(it) and any(text[1:] for text in it.filled)
+        shape
+        for shape in upper[:1]
+        if not shape.at(anchor.column)
+        and above.is_units(shape)
+        and any(text[1:] for text in shape.filled)
     ]
     units = [*filter(above.is_units, below), *stated[:1]]
-    return units + [it for it in below if it not in units and not it.has_data]
+    return units + [shape for shape in below if shape not in units and not shape.has_data]
 
 
 def _check_width(name: str, heading: Heading, data: Sequence[Shape], mapping: TableMapping) -> None:
     """Asks about rows that still do not fit their header, unless an option explains them."""
     width = len(heading.header)
     heading.is_confirmed = bool(mapping.header_row)
-    wider = [each for each in data if each.width == width + 1 and each.width not in heading.widths]
+    wider = [
+        shape for shape in data if shape.width == width + 1 and shape.width not in heading.widths
+    ]
     if wider[1:] and all(
-        it.forms.count(NUMBER) == len(it.texts[-2:]) and has_split_number(it.texts) for it in wider
+        shape.forms.count(NUMBER) == len(shape.texts[-2:]) and has_split_number(shape.texts)
+        for shape in wider
     ):
         heading.joins_decimals = mapping.decimal in (",", "comma")
         if mapping.decimal is None:
@@ -241,7 +270,7 @@ def _check_width(name: str, heading: Heading, data: Sequence[Shape], mapping: Ta
     if (
         data[1:]
         and not heading.joins_decimals
-        and heading.widths.isdisjoint(it.width for it in data)
+        and heading.widths.isdisjoint(shape.width for shape in data)
     ):
         usual = data[0].width
         if not heading.is_confirmed:
@@ -252,9 +281,10 @@ def _check_width(name: str, heading: Heading, data: Sequence[Shape], mapping: Ta
 
 def _fit_width(heading: Heading, data: Sequence[Shape], anchor: Anchor) -> None:
     """Explains a header that has more or fewer cells than the rows, where that is safe."""
-    names, header = heading.header, heading.rows[0]
-    usual = Counter(each.width for each in data).most_common(1)[0][0]
-    row = next(each for each in data if each.width == usual)
+    names = heading.header
+    header = heading.rows[0]
+    usual = Counter(shape.width for shape in data).most_common(1)[0][0]
+    row = next(shape for shape in data if shape.width == usual)
     if usual == len(names) + 1 and anchor.form == TIME:
         if not header.names_times(0) and not anchor.column:
             unnamed = 0  # the times have no name
@@ -271,7 +301,7 @@ def _fit_width(heading: Heading, data: Sequence[Shape], anchor: Anchor) -> None:
             heading.widths = {usual}
     elif 1 < usual < len(names) and len(data) > 1:
         # "Date,Time" above one cell, or "Temp, °C" without quotes, would shift the other names.
-        times = [i for i, it in enumerate(header.texts) if TIME_HEADER.fullmatch(folded(it))]
+        times = [i for i, text in enumerate(header.texts) if TIME_HEADER.fullmatch(folded(text))]
         is_shifted = any(row.forms[i : i + 1] == NUMBER for i in times)
         if not is_shifted and not any(it[1:] and is_unit(it) for it in header.filled):
             heading.widths.update(range(usual, len(names)))

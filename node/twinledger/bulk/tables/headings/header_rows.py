@@ -84,10 +84,10 @@ def _is_headed(rows: Sequence[Shape], anchor: Anchor, run: list[int]) -> bool:
     """Returns whether a header of times stands just above some rows."""
     above = rows[max(0, run[0] - HEADING_ROWS_MAX // 2) : run[0]]
     least = max(2, len(rows[run[0]].filled) - 1)
-    names = [it.at(anchor.column) for it in above if len(it.filled) >= least]
+    names = [shape.at(anchor.column) for shape in above if len(shape.filled) >= least]
     if anchor.form == NUMBER:
-        return any(it.names_times() and len(it.filled) >= least for it in above[-2:])
-    return any(Shape((0, [each])).names_times(0) for each in names)
+        return any(shape.names_times() and len(shape.filled) >= least for shape in above[-2:])
+    return any(Shape((0, [name])).names_times(0) for name in names)
 
 
 def _weight(rows: Sequence[Shape], anchor: Anchor, run: list[int]) -> tuple[int, int]:
@@ -101,7 +101,7 @@ def _weight(rows: Sequence[Shape], anchor: Anchor, run: list[int]) -> tuple[int,
 def _is_setting(rows: Sequence[Shape], run: list[int], usual_time: str) -> bool:
     """Returns whether some rows list a setting by date, below a label such as "valid since:"."""
     has_label = run[0] > 0 and rows[run[0] - 1].label.endswith(":")
-    return has_label and ":" in usual_time and not any(":" in it for it in rows[run[0]].texts)
+    return has_label and ":" in usual_time and not any(":" in text for text in rows[run[0]].texts)
 
 
 class Above:
@@ -112,10 +112,14 @@ class Above:
     """
 
     def __init__(self, rows: Sequence[Shape], first: int, anchor: Anchor) -> None:
-        self._rows, self._anchor, self._first = rows[:first], anchor, rows[first]
-        data = [it for it in rows[first : first + _ROWS_COMPARED] if it.width == self._first.width]
-        self._filled = {i for each in data for i, text in enumerate(each.texts) if text}
-        times = {i for i, it in enumerate(self._first.forms) if it in (TIME, TIME_OF_DAY)}
+        self._rows = rows[:first]
+        self._anchor = anchor
+        self._first = rows[first]
+        data = [
+            row for row in rows[first : first + _ROWS_COMPARED] if row.width == self._first.width
+        ]
+        self._filled = {i for shape in data for i, text in enumerate(shape.texts) if text}
+        times = {i for i, form in enumerate(self._first.forms) if form in (TIME, TIME_OF_DAY)}
         self.values = sorted(self._filled - times - {anchor.column})
 
     def header(self, name: str, mapping: TableMapping) -> int | None:
@@ -153,7 +157,8 @@ class Above:
 
     def covers(self, row: Shape) -> bool:
         """Returns whether a row has a cell for most columns of data."""
-        cover, columns = self._cover(row), len(self._filled)
+        cover = self._cover(row)
+        columns = len(self._filled)
         is_enough = 2 * cover > columns or (cover and not row.at(0))
         is_enough = is_enough or (2 * cover == columns and row.names_times())
         return bool(is_enough) and row.width > 1 and not row.is_rule
@@ -163,7 +168,8 @@ class Above:
         return row.unit_share(self.values) >= _HALF and not row.is_types(self.values)
 
     def _may_be_header(self, index: int) -> bool:
-        row, below = self._rows[index], self._rows[index + 1 : index + 1 + HEADING_ROWS_MAX]
+        row = self._rows[index]
+        below = self._rows[index + 1 : index + 1 + HEADING_ROWS_MAX]
         is_setting = row.at(0).endswith(":") and len(row.filled) == len(("key", "value"))
         if (row.is_comment and row.has_data) or (is_setting and not row.names_times(0)):
             return False
@@ -173,8 +179,12 @@ class Above:
             and not row.names_times(self._anchor.column)
         ):
             return False
-        others = (it for it in below if not (self.covers(it) or it.is_rule or self.is_units(it)))
-        return not any(each.is_comment for each in others) or not row.is_comment
+        others = (
+            shape
+            for shape in below
+            if not (self.covers(shape) or shape.is_rule or self.is_units(shape))
+        )
+        return not any(other.is_comment for other in others) or not row.is_comment
 
     def _cover(self, row: Shape) -> int:
         return sum(bool(row.at(each)) for each in self._filled)
@@ -199,7 +209,8 @@ class Above:
 
     def _above_units(self, index: int, covering: list[int]) -> int:
         """A row of units or types may have a word for times too, as in "TS,RN,Volts"."""
-        row, column = self._rows[index], self._anchor.column
+        row = self._rows[index]
+        column = self._anchor.column
         share = 1 if row.is_types(self.values) else row.unit_share(self.values)
         for other in range(index - 1, -1, -1):
             upper = self._rows[other]
@@ -216,7 +227,9 @@ class Above:
 
     def _unnamed(self, name: str, last: int, covering: list[int]) -> int:
         """Chooses among the rows that end with `last`, when none has a sure word for times."""
-        rows, column, start = self._rows, self._anchor.column, last
+        rows = self._rows
+        column = self._anchor.column
+        start = last
         while start - 1 in covering and last - start < HEADING_ROWS_MAX:
             start -= 1
         choice = list(range(start, last + 1))
@@ -230,7 +243,7 @@ class Above:
             lambda i: len({*map(rows[i].at, self.values)} - {""}),
             lambda i: (i == last or is_units_last) and rows[i].names_times(column),
             lambda i: not rows[i].is_comment,
-            lambda i: not all(_SERIAL.search(rows[i].at(each)) for each in self.values),
+            lambda i: not all(_SERIAL.search(rows[i].at(value)) for value in self.values),
             lambda i: i == last and self._cover(rows[i]) > self._cover(rows[i - 1]),
             lambda i: i == last - 1 and self.is_units(rows[last]),
         ):

@@ -83,7 +83,8 @@ class Heading:
 
     def misfit_error(self, name: str, width: int) -> LedgerError:
         """Returns the question which names belong to rows of another width than the header."""
-        line, doubts = self.rows[0].line, Doubts(name)
+        line = self.rows[0].line
+        doubts = Doubts(name)
         doubts.add(
             f"the header has {len(self.header)} cells, and the rows have {width}: add --header-row"
             f" {line} if the names count from the left, or --header-row 0 to number the columns",
@@ -101,7 +102,7 @@ class Heading:
         for row in self.units:
             units = listed(printable(each, 20) for each in row.filled)
             yield f"line {row.line} is taken for units: {units}"
-        if others := [str(it.line) for it in self.rows[1:] if it not in self.units]:
+        if others := [str(shape.line) for shape in self.rows[1:] if shape not in self.units]:
             yield f"lines below the header that are no data: {listed(others)}"
         if self.short_width:
             missing = listed(map(quoted, self.header[self.short_width :]))
@@ -127,7 +128,7 @@ class Heading:
         """Returns whether a row has its time in place, or in a register, is no header."""
         if self.anchor is None:
             is_rule = len(cells) == 1 < len(self.header) and Shape((0, cells)).is_rule
-            return not self.key or not (any(it in self.names for it in cells) or is_rule)
+            return not self.key or not (any(cell in self.names for cell in cells) or is_rule)
         form, column = self.anchor
         if max(column, 1) >= len(cells) or str(cells[0]).startswith("# "):
             return False

@@ -53,13 +53,16 @@ def read_parts(
         return
     heading = table.heading
     rows = _Rows(chain.from_iterable(map(rows_of, table.unsorted())))
-    options, labels = _Options(table, mapping), dict[str, object]()
+    options = _Options(table, mapping)
+    labels = dict[str, object]()
     for number in range(1, PARTS_MAX + 1):
         body = Body(heading)
         with tempfile.TemporaryFile(prefix="twinledger-import-") as spool:
             footer = _fill(spool, body, rows, len(heading.header))
             # Where the first part has no title, the lines between two parts end the earlier one.
-            footer += (it.row for it in body.next_part if not (table.titles or it.filled[1:]))
+            footer += (
+                shape.row for shape in body.next_part if not (table.titles or shape.filled[1:])
+            )
             part = table if number == 1 else _table(table, heading)
             texts = [*footer_in(footer, heading), *footer_in(table.tail, heading)]
             units = group_units(heading, texts)[0]
@@ -79,7 +82,7 @@ def read_parts(
                 yield record
         # Where the times begin again, the same title is that of another sensor.
         labels = dict.fromkeys(labels) if body.begins_again else labels
-        rows.put_back([each.row for each in body.next_part])
+        rows.put_back([shape.row for shape in body.next_part])
         if mapping.parts == "first":
             yield from _left_out(table, rows, LATER_PARTS)
         if mapping.parts == "first" or not body.next_part:
@@ -102,12 +105,12 @@ def _start_error(name: str, line: int) -> LedgerError:
 
 def _label(heading: Heading, number: int, labels: dict[str, object]) -> str:
     """Returns a part's name: its title if it has one, so that the parts' order does not matter."""
-    rows = [*heading.titles, *(each for each in heading.rows[1:] if len(each.filled) == 1)]
-    titles = [heading.title(each).strip("#/*-=: ") for each in rows]
+    rows = [*heading.titles, *(row for row in heading.rows[1:] if len(row.filled) == 1)]
+    titles = [heading.title(row).strip("#/*-=: ") for row in rows]
     text = " ".join(" ".join(titles).replace("/", " ").split())
     if len(text) > _LABEL_MAX:
         text = stated_sensor(titles) or f"part {sha256(text.encode()).hexdigest()[:8]}"
-    own = titles, [each.texts for each in heading.rows]
+    own = titles, [row.texts for row in heading.rows]
     return text if text and labels.setdefault(text, own) == own else f"{text} part {number}".strip()
 
 
@@ -115,7 +118,8 @@ class _Rows:
     """The rows of a file. Those that were read ahead can be put back."""
 
     def __init__(self, rows: Iterator[Row]) -> None:
-        self._rows, self._ahead = rows, deque[Row]()
+        self._rows = rows
+        self._ahead = deque[Row]()
 
     def __iter__(self) -> "_Rows":
         return self
@@ -155,7 +159,8 @@ class _Options:
         wanted = column_in(part, text)[0]
         if (index := part.find(wanted)) is None:
             return text.startswith("*") or bool(self._mapping.series_column)
-        name, first = part.header[index], self._first.header[index : index + 1]
+        name = part.header[index]
+        first = self._first.header[index : index + 1]
         if wanted.isdecimal() and part.reference(index) != wanted and [name] != list(first):
             detail = f"{part.name}: column {wanted} differs between the parts; give its name"
             raise LedgerError(Code.BAD_REQUEST, detail)
@@ -190,9 +195,9 @@ def _table(first: HeadedTable, heading: Heading) -> Table:
         own.titles = [
             *own.titles,
             *(
-                it
-                for it in first.titles
-                if not stated_sensor([it]) and (unit_titles([it]) or it in own.header)
+                title
+                for title in first.titles
+                if not stated_sensor([title]) and (unit_titles([title]) or title in own.header)
             ),
         ]
     return own
@@ -203,13 +208,17 @@ def _next_heading(
 ) -> Heading:
     """Returns a part's heading. Below a title or units alone, the last header still holds."""
     *above, first = start
-    like = [it.line for it in above if last.rows and it.label == last.rows[0].label]
+    like = [shape.line for shape in above if last.rows and shape.label == last.rows[0].label]
     columns = range(1, len(first.texts))
-    units = [it for it in above if 2 * it.unit_share(columns) >= 1 and not it.names_times(0)]
-    labels = {each.label for each in last.titles}
-    if not like and all(len(it.filled) == 1 or it in units or it.label in labels for it in above):
-        titles = [each for each in above if each not in units] or last.titles
-        rows = [*last.rows[:1], *units] if units else [it for it in last.rows if it.filled[1:]]
+    units = [
+        shape for shape in above if 2 * shape.unit_share(columns) >= 1 and not shape.names_times(0)
+    ]
+    labels = {title.label for title in last.titles}
+    if not like and all(
+        len(shape.filled) == 1 or shape in units or shape.label in labels for shape in above
+    ):
+        titles = [shape for shape in above if shape not in units] or last.titles
+        rows = [*last.rows[:1], *units] if units else [row for row in last.rows if row.filled[1:]]
         return replace(
             last,
             first_line=first.line,
@@ -225,7 +234,7 @@ def _next_heading(
         heading = find_heading(
             name, head[:end], replace(mapping, header_row=like[-1] if like else None)
         )
-        if last.is_confirmed or all(_fits(each, first) for each in heading.rows[:1]):
+        if last.is_confirmed or all(_fits(row, first) for row in heading.rows[:1]):
             return heading
     detail = f"{name}, line {start[0].line}: the heading does not fit the rows below it"
     raise LedgerError(Code.FILE_UNREADABLE, f"{detail}; correct it, or add --parts first")

@@ -98,9 +98,10 @@ class Shape:
 
     def __init__(self, row: Row) -> None:
         self.row = row
-        self.line, self.width = row[0], len(row[1])
+        self.line = row[0]
+        self.width = len(row[1])
         self.texts = [written(each) for each in row[1][:_COLUMNS_EXAMINED]]
-        self.filled = [each for each in self.texts if each]
+        self.filled = [text for text in self.texts if text]
         self.label = self.filled[0][:_CHARACTERS_EXAMINED] if self.filled else ""
 
     def at(self, column: int) -> str:
@@ -110,7 +111,7 @@ class Shape:
     @cached_property
     def forms(self) -> str:
         """The form of each cell."""
-        return "".join([_form(each[:_CHARACTERS_EXAMINED]) for each in self.texts])
+        return "".join([_form(text[:_CHARACTERS_EXAMINED]) for text in self.texts])
 
     @property
     def has_data(self) -> bool:
@@ -142,7 +143,9 @@ class Shape:
     def hides_readings(self) -> bool:
         """Whether it is a row of data with another separator than its table's."""
         text = ",".join(self.filled)[: 10 * _CHARACTERS_EXAMINED]
-        rows = ("".join(form_of(it.strip('" ')) for it in text.split(mark)) for mark in ";\t|, ")
+        rows = (
+            "".join(form_of(part.strip('" ')) for part in text.split(mark)) for mark in ";\t|, "
+        )
         return (TIME not in self.forms or not self.filled[1:]) and any(map(_READINGS.match, rows))
 
     @property
@@ -154,8 +157,8 @@ class Shape:
         """Returns whether it has a sure header of times, or a likely one in this column."""
         if TIME in self.forms:
             return False
-        words = [it for it, form in zip(self.texts, self.forms, strict=True) if form == WORD]
-        if any(TIME_HEADER.fullmatch(folded(each)) for each in words):
+        words = [text for text, form in zip(self.texts, self.forms, strict=True) if form == WORD]
+        if any(TIME_HEADER.fullmatch(folded(word)) for word in words):
             return True
         parts = set(map(part_named, words)) - {""}
         is_likely = column is not None and names_time(self.at(column))
@@ -163,7 +166,7 @@ class Shape:
 
     def unit_share(self, columns: Iterable[int]) -> float:
         """Returns the share of units among its filled cells in some columns."""
-        cells = [each for each in self._cells(columns) if each not in ("1", "-")]  # or data
+        cells = [cell for cell in self._cells(columns) if cell not in ("1", "-")]  # or data
         if UNIT_HEADER.fullmatch(self.at(0)) and not self.names_times():
             return 1
         if {"A", "B"} <= {*cells}:  # phases

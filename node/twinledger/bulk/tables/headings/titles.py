@@ -66,7 +66,9 @@ def stated_sensor(titles: Sequence[str]) -> str:
 def unit_titles(titles: Sequence[str]) -> list[str]:
     """Returns the titles that state a known unit, other than one of time."""
     matches = filter(None, map(_UNIT.fullmatch, titles))
-    return [it[0] for it in matches if read_unit(it[2]) and not conversion(it[2], "second")]
+    return [
+        match[0] for match in matches if read_unit(match[2]) and not conversion(match[2], "second")
+    ]
 
 
 def is_general(name: str) -> bool:
@@ -81,24 +83,27 @@ def possible_units(titles: Sequence[str], headers: Mapping[int, str]) -> str:
     A title about one of `headers` does not count, unless that is a quantity such as Pressure,
     or a part of another header.
     """
-    names = {it: words(headers[it]) for it in stated_units(titles, headers, only_named=True)}
+    names = {unit: words(headers[unit]) for unit in stated_units(titles, headers, only_named=True)}
     text = "".join(f" {words(each)} " for each in headers.values()) if names else ""
     own = {i for i, it in names.items() if not is_general(it) and text.count(f" {it} ") == 1}
     placed = {
-        it.title for it in _statements(titles, headers) if it.is_named and own & {*it.columns}
+        statement.title
+        for statement in _statements(titles, headers)
+        if statement.is_named and own & {*statement.columns}
     }
     titles = [each for each in titles if each not in placed]
-    stated = (it[2] for it in map(_UNIT.fullmatch, titles) if it and unit_like(it[2]))
+    stated = (match[2] for match in map(_UNIT.fullmatch, titles) if match and unit_like(match[2]))
     units = [it for it in stated if not conversion(unit_like(it), "second")]
     units += filter(_is_only_unit, titles)
-    units += (it for title in titles for it in _mentioned_units(unescaped(title[:_TITLE_MAX])))
-    symbols = {read_unit(it) or it: bare_symbol(it) for it in units}
+    units += (unit for title in titles for unit in _mentioned_units(unescaped(title[:_TITLE_MAX])))
+    symbols = {read_unit(unit) or unit: bare_symbol(unit) for unit in units}
     return OR.join(map(of_title, symbols.values()))
 
 
 def _mentioned_units(title: str) -> Iterator[str]:
     for match in _WORD.finditer(title):
-        word, before = match[0].replace(". ", " ").rstrip("."), title[: match.start()]
+        word = match[0].replace(". ", " ").rstrip(".")
+        before = title[: match.start()]
         units = [word] if read_unit(word) else word.split("/")
         if not all(map(unit_like, units)):
             continue
@@ -129,7 +134,9 @@ def or_possible(unit: str, *possible: str, own: str) -> str:
     """Adds `possible_units` to a unit, unless the column's own one is sure or of their kind."""
     if own and (not may_be_label(own) or (is_mere_word(own) and Mark.LABEL not in own)):
         return unit
-    distinct = {read_unit(it) or it.lower(): it for each in possible for it in each.split(OR)}
+    distinct = {
+        read_unit(part) or part.lower(): part for each in possible for part in each.split(OR)
+    }
     others = (it for it in distinct.values() if not is_same_quantity(own, it))
     return OR.join(filter(None, (unit, *others)))
 
@@ -150,7 +157,8 @@ def _statements(titles: Sequence[str], headers: Mapping[int, str]) -> Iterator[_
     temperatures = [index for name, index in columns.items() if _TEMPERATURE.search(name)]
     for above, title in zip(["", *titles], titles, strict=False):
         if unit_titles([title]) and (match := _UNIT.fullmatch(title)):
-            subject, unit = words(match[1]), match[2]
+            subject = words(match[1])
+            unit = match[2]
             if (own := subject or words(above)) in columns:
                 yield _Statement([columns[own]], unit, title, is_named=True)
             elif len(columns) == 1 and subject in _OF_ALL:

@@ -47,7 +47,9 @@ class LabelSurvey:
         readings: list[int],
     ) -> None:
         self._columns, self._readings = columns, readings
-        self.rows, self.changes, self.clashes = 0, Counter[int](), Counter[int]()
+        self.rows = 0
+        self.changes = Counter[int]()
+        self.clashes = Counter[int]()
         self._labels: Counter[_Cells] = Counter()
         self._steps: list[tuple[_Row, _Row]] = []
         """Rows with the one before them: the first ones, and later ones where a label changes."""
@@ -92,7 +94,8 @@ class LabelSurvey:
 
     def texts(self, column: int) -> Counter[str]:
         """Returns how often a column has each text."""
-        position, counts = self._columns.index(column), Counter[str]()
+        position = self._columns.index(column)
+        counts = Counter[str]()
         for labels, count in self._labels.items():
             counts[written(labels[position])] += count
         return counts
@@ -109,10 +112,13 @@ class LabelSurvey:
     def jumps(self, column: int) -> bool:
         """Returns whether some reading jumps with this label, and is steady under each."""
         position = self._columns.index(column)
-        for index in (i for i, each in enumerate(self._readings) if each != column):
-            across, within, last = [], [], dict[Hashable, float]()
+        for index in (i for i, reading in enumerate(self._readings) if reading != column):
+            across = []
+            within = []
+            last = dict[Hashable, float]()
             for before, row in self._steps:
-                old, new = _number(before.readings[index]), _number(row.readings[index])
+                old = _number(before.readings[index])
+                new = _number(row.readings[index])
                 if old is None or new is None:
                     continue
                 last[row.key, before.labels[position]] = old
@@ -135,11 +141,14 @@ class LabelSurvey:
 
     def independent(self, columns: list[int]) -> list[int]:
         """Drops the columns that the ones before them determine, as an id does a name."""
-        chosen, count, groups = [], 0, [0] * len(self._labels)
+        chosen = []
+        count = 0
+        groups = [0] * len(self._labels)
         for column in columns:
-            position, numbers = self._columns.index(column), dict[Hashable, int]()
-            pairs = zip(groups, (each[position] for each in self._labels), strict=True)
-            groups = [numbers.setdefault(each, len(numbers)) for each in pairs]
+            position = self._columns.index(column)
+            numbers = dict[Hashable, int]()
+            pairs = zip(groups, (label[position] for label in self._labels), strict=True)
+            groups = [numbers.setdefault(pair, len(numbers)) for pair in pairs]
             chosen += [column] * (len(numbers) > count)
             count = len(numbers)
         return chosen
@@ -147,7 +156,9 @@ class LabelSurvey:
 
 def cells_of(block: Block, columns: Sequence[int]) -> Iterator[_Cells]:
     """Yields the cells of each row in some columns; without columns, endlessly none."""
-    return zip(*(block.columns[each] for each in columns), strict=True) if columns else repeat(())
+    return (
+        zip(*(block.columns[column] for column in columns), strict=True) if columns else repeat(())
+    )
 
 
 def telling_columns(block: Block, known: list[int], among: Iterable[int]) -> list[int]:
@@ -155,19 +166,19 @@ def telling_columns(block: Block, known: list[int], among: Iterable[int]) -> lis
 
     The labels of sensors return at every time, so they are about as many as the rows of one time.
     """
-    counts, rows = Counter(cells_of(block, known)), len(block.lines)
+    counts = Counter(cells_of(block, known))
+    rows = len(block.lines)
     if 4 * len(counts) >= 3 * rows:
         return []
-    labels_max, distinct, chosen = (
-        min(2 * max(counts.values()), rows // 2),
-        len(counts),
-        list[int](),
-    )
+    labels_max = min(2 * max(counts.values()), rows // 2)
+    distinct = len(counts)
+    chosen = list[int]()
     for index in among:
         if len({*cells_of(block, [*chosen, index])}) <= labels_max:
             more = len({*cells_of(block, [*known, *chosen, index])})
             if 10 * more > 11 * distinct:
-                chosen, distinct = [*chosen, index], more
+                chosen = [*chosen, index]
+                distinct = more
     return chosen if 10 * distinct >= 9 * rows else []
 
 
@@ -179,7 +190,7 @@ def takes_turns(steps: Sequence[tuple[Hashable, Hashable]]) -> bool:
 
 def _rises(*times: _Cells) -> bool | None:
     """Returns whether the second time is the later one; None if that is open."""
-    first, second = (" ".join(map(written, it))[:100] for it in times)
+    first, second = (" ".join(map(written, time))[:100] for time in times)
     if first == second:
         return None
     if first.isdecimal() and second.isdecimal():

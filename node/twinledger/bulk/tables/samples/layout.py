@@ -163,9 +163,9 @@ def names_its_sensor(layout: Layout, mapping: TableMapping) -> bool:
 def rows_name_sensors(table: Table, layout: Layout) -> bool:
     """Returns `Origin.rows_name_sensors`. A column such as Parameter names only quantities."""
     if isinstance(table, LongTable):  # its column of series is not the file's
-        return any(each.groups for each in table.affixes.values())
+        return any(affixes.groups for affixes in table.affixes.values())
     keys = {layout.series, *layout.groups} - {*layout.units.values()}
-    return any(it is not None and not QUANTITY.fullmatch(words(table.header[it])) for it in keys)
+    return any(key is not None and not QUANTITY.fullmatch(words(table.header[key])) for key in keys)
 
 
 def _read_titles(table: Table, columns: Columns, layout: Layout) -> None:
@@ -180,13 +180,13 @@ def _read_titles(table: Table, columns: Columns, layout: Layout) -> None:
     plain = [each for each in numeric if VALUE.fullmatch(words(table.header[each]))]
     headers = {each: table.header[each] for each in plain or numeric}
     stated = stated_units(table.general_titles, headers)
-    bare = [it for it in layout.values if not table.unit(it) and it not in layout.units]
+    bare = [value for value in layout.values if not table.unit(value) and value not in layout.units]
     layout.stated_units = {each: stated[each][0] for each in bare if each in stated}
     layout.possible_units = possible_units(table.general_titles, headers)
-    used = [f"{table.label(it)} by {quoted(stated[it][1])}" for it in layout.stated_units]
+    used = [f"{table.label(unit)} by {quoted(stated[unit][1])}" for unit in layout.stated_units]
     layout.notes += [f"the titles give units to {listed(used)}"] if used else []
     placed = {title for _, title in stated.values()}
-    unplaced = [each for each in unit_titles(table.titles) if each not in placed]
+    unplaced = [unit_title for unit_title in unit_titles(table.titles) if unit_title not in placed]
     if unplaced and len(used) < len(bare):
         note = f"the title {quoted(unplaced[0])} names no column; --unit COL=UNIT applies it"
         layout.notes.append(advising(note, "unit", weight=Weight.NOTE))
@@ -195,7 +195,7 @@ def _read_titles(table: Table, columns: Columns, layout: Layout) -> None:
 def _kinds_of_readings(table: Table, columns: Columns) -> list[str]:
     """Returns cells such as "Import (kW)" under "Read type", which serve as titles."""
     kinds = (i for i, it in enumerate(table.header) if _KIND.fullmatch(words(it)))
-    return [*dict.fromkeys(cell for it in kinds for cell in columns.cells(it))]
+    return [*dict.fromkeys(cell for kind in kinds for cell in columns.cells(kind))]
 
 
 def _is_time(cell: str) -> bool:
@@ -215,12 +215,12 @@ def _take_units(table: Table, columns: Columns, layout: Layout) -> list[int]:
     for index in named:
         cells = {*columns.cells(index)}
         # Next to A, the letter B is a part of a plant, and not the byte.
-        if cells & {*"BDEGHT"} and all(len(each) == 1 for each in cells):
+        if cells & {*"BDEGHT"} and all(len(cell) == 1 for cell in cells):
             units = [each for each in units if each != index]
-        elif is_long and index not in units and not any(it[-1].isdigit() for it in cells):
+        elif is_long and index not in units and not any(cell[-1].isdigit() for cell in cells):
             units.append(index)
-    for each in units:
-        columns.free.pop(each, None)
+    for unit in units:
+        columns.free.pop(unit, None)
     return sorted(units)
 
 

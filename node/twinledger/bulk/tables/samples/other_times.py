@@ -98,7 +98,7 @@ def check_other_times(
             _ask_which_is_right(table, times, rival, doubts)
             return
     others = {*unused, *spare, *alike} - {*(values if is_chosen else ())}
-    clocks = columns.mostly(is_clock, rest & {*others, *(it + 1 for it in others)})
+    clocks = columns.mostly(is_clock, rest & {*others, *(other + 1 for other in others)})
     others.update(clocks)
     between = sorted(
         {*values, *columns.mostly(numeral_of, rest if is_chosen and others else ())} - others
@@ -119,7 +119,7 @@ def check_other_times(
         return
     tables = sorted([times, *rivals])
     starts = [it[0] for it in tables]
-    forms = {date_format("date", columns.cells(it)) for it in starts}
+    forms = {date_format("date", columns.cells(start)) for start in starts}
     side = side_of_values(table, columns, tables, between)
     if side and len(forms) == 1 and can_stack(table, columns, tables):
         answers = [own_answer(table, tables, side, others.difference(*tables))]
@@ -156,7 +156,7 @@ def _single_answers(
     """Yields for each table the answer that imports only it. A time of day borrows the `date`."""
     ends = [*(it[0] for it in tables[1:]), len(table.header)]
     for own, end in zip(tables, ends, strict=True):
-        if after := sorted(it for it in values if own[0] < it < end):
+        if after := sorted(value for value in values if own[0] < value < end):
             time = [*date, *own] if own[0] in clocks else own
             options = {"time": _references(table, time), "column": _references(table, after)}
             yield FileAnswer(f"only {table.labels(after)}, at the times before", options)
@@ -177,7 +177,7 @@ def _ask_whose_times(
 def _like_times(table: Table, columns: Columns, times: list[int], among: set[int]) -> set[int]:
     """Returns the columns that repeat the time's headers, or count in the same way."""
     stems = [*map(stem, table.header)]
-    wanted = {stems[it] for it in times} - {""}
+    wanted = {stems[time] for time in times} - {""}
     alike = {it for it in among if stems[it] in wanted}
     # Alone, "Min" or "T1" is a value.
     if not (times[1:] and wanted == {stems[it] for it in alike}):
@@ -196,9 +196,9 @@ def _rises(table: Table, columns: Columns, index: int) -> bool:
         return False
     cells = columns.cells(index)
     if (date_format(header, cells) or "").endswith("s"):
-        numbers = [float(number_in(it)) for it in cells if PLAIN_NUMBER.fullmatch(it)]
+        numbers = [float(number_in(cell)) for cell in cells if PLAIN_NUMBER.fullmatch(cell)]
     else:
-        numbers = [it.clock_us for it in map(clock_of, filter(is_clock, cells)) if it]
+        numbers = [time.clock_us for time in map(clock_of, filter(is_clock, cells)) if time]
     ups = sum(a < b for a, b in pairwise(numbers))
     return ups > 0 and 4 * ups >= 3 * (len(cells) - 1)
 
@@ -233,8 +233,8 @@ def _ask_which_is_right(table: Table, times: list[int], rival: list[int], doubts
 
 
 def _texts(block: Block, indexes: Sequence[int]) -> list[str]:
-    rows = zip(*(map(written, block.columns[it]) for it in indexes), strict=True)
-    return [f" {' '.join(it).replace('T', ' ')} " for it in rows]
+    rows = zip(*(map(written, block.columns[index]) for index in indexes), strict=True)
+    return [f" {' '.join(row).replace('T', ' ')} " for row in rows]
 
 
 class _ChosenTime:
@@ -243,14 +243,17 @@ class _ChosenTime:
     def __init__(
         self, table: Table, columns: Columns, mapping: TableMapping, times: list[int]
     ) -> None:
-        self._table, self._columns, self._mapping, self._times = table, columns, mapping, times
+        self._table = table
+        self._columns = columns
+        self._mapping = mapping
+        self._times = times
 
     def far_counts(self, among: set[int], *, trusts_zone: bool) -> list[int]:
         """Returns the counts since 1970 that lie hours from a time with an offset, or a zone."""
         counts = among.difference(self._columns.mostly(is_clock, among))
         distant: set[int] = set()
         with suppress(LedgerError):  # the reader of samples reports it
-            readers = {it: self._reader([it]) for it in counts}
+            readers = {count: self._reader([count]) for count in counts}
             for block in self._table.blocks() if counts else ():
                 own_us = self._own.read(block).times_us
                 if self._own.is_utc_assumed if trusts_zone else self._own.has_local_times:
@@ -268,7 +271,7 @@ class _ChosenTime:
         if not is_named or not self._columns.mostly(is_clock, [index]):
             return False
         clocks = [clock_of(written(it)) for it in self._first.columns[index]]
-        if next((it.clock_us for it in clocks if it), DAY_US) <= _NEAR_ZERO_US:
+        if next((clock.clock_us for clock in clocks if clock), DAY_US) <= _NEAR_ZERO_US:
             return True
         gaps_us = [a - b.clock_us for a, b in zip(self._first_us, clocks, strict=False) if a and b]
         steady = [abs(a - b) <= SECOND_US for a, b in pairwise(gaps_us)]
@@ -276,7 +279,8 @@ class _ChosenTime:
 
     def is_overruled_by(self, index: int) -> bool:
         """Returns whether the rows begin with other times, and the chosen may date the export."""
-        cells, header = self._columns.cells(index), words(self._table.header[index])
+        cells = self._columns.cells(index)
+        header = words(self._table.header[index])
         own = [*zip(*map(self._columns.cells, self._times), strict=False)]
         return (
             not _OF_EVENT.search(header)
@@ -306,15 +310,15 @@ class _ChosenTime:
         for block in self._table.blocks():
             own = _texts(block, self._times)
             copies = [
-                it
-                for it in copies
-                if all(map(str.__contains__, own, _texts(block, it), strict=False))
+                copy
+                for copy in copies
+                if all(map(str.__contains__, own, _texts(block, copy), strict=False))
             ]
             if not copies:
                 break
-        copied = {it[0] for it in copies}
+        copied = {copy[0] for copy in copies}
         try:
-            checks = [self._check_of(it) for it in rivals if it[0] not in copied]
+            checks = [self._check_of(rival) for rival in rivals if rival[0] not in copied]
             for block in self._table.blocks() if checks else ():
                 own_us = self._own.read(block).times_us
                 if not all(agrees(block, own_us) for agrees in checks):
@@ -345,7 +349,12 @@ class _ChosenTime:
         form = None if times[1:] else date_format("date", self._columns.cells(times[0]))
         options = replace(self._mapping, time=(), time_format=form or self._mapping.time_format)
         return TimeReader(
-            self._table, self._first, times, options, Doubts(""), lambda it: [0] * len(it.lines)
+            self._table,
+            self._first,
+            times,
+            options,
+            Doubts(""),
+            lambda block: [0] * len(block.lines),
         )
 
     def _gaps_us(self, rival: list[int]) -> list[int]:
@@ -354,7 +363,8 @@ class _ChosenTime:
 
     def _is_far_from(self, rival: list[int]) -> bool:
         """Returns whether most rows differ by more than a delay, a zone or a missing clock."""
-        gaps_us, half_hour_us = self._gaps_us(rival), HOUR_US // 2
+        gaps_us = self._gaps_us(rival)
+        half_hour_us = HOUR_US // 2
         gap_us = median(map(abs, gaps_us))
         if any(":" not in _texts(self._first, it)[0] for it in (self._times, rival)):
             return gap_us > DAY_US + _OFFSET_US_MAX
@@ -364,7 +374,7 @@ class _ChosenTime:
     def _is_long_after(self, index: int) -> bool:
         """Returns whether the chosen times are later by more than a zone or a short delay."""
         gaps_us = self._gaps_us([index])
-        is_shift = all(abs(it) <= DAY_US and not it % (HOUR_US // 4) for it in gaps_us)
+        is_shift = all(abs(gap_us) <= DAY_US and not gap_us % (HOUR_US // 4) for gap_us in gaps_us)
         is_shift &= max(gaps_us) - min(gaps_us) in (0, HOUR_US)
         has_clock = clock_in(self._columns.cells(index)[0])
         return not is_shift and median(gaps_us) > (HOUR_US // 2 if has_clock else DAY_US)
@@ -376,7 +386,7 @@ class _ChosenTime:
         for time_us, own, text in zip(own_us, *texts, strict=True):
             if (clock := clock_of(text)) and clock != (clock_of(own) or clock_of(clock_in(own))):
                 gaps_us = (time_us + it - clock.clock_us for it in (0, *zone.offsets(time_us)))
-                if all(SECOND_US <= it % DAY_US <= DAY_US - SECOND_US for it in gaps_us):
+                if all(SECOND_US <= gap_us % DAY_US <= DAY_US - SECOND_US for gap_us in gaps_us):
                     return False
         return True
 
@@ -404,10 +414,10 @@ class _ChosenTime:
             gaps_us = {*map(sub, own_us, reader.read(block).times_us, strict=False)}
             if spelled.is_utc_assumed and not counted.has_local_times and (form or own_form):
                 # Without the zone, only the minutes can be compared.
-                gaps_us = {(it + margin_us) % (HOUR_US // 4) - margin_us for it in gaps_us}
-            if not all(it in allowed_us for it in gaps_us):
+                gaps_us = {(gap_us + margin_us) % (HOUR_US // 4) - margin_us for gap_us in gaps_us}
+            if not all(gap_us in allowed_us for gap_us in gaps_us):
                 return False
             shifts_us.update(() if margin_us else gaps_us)
-            return {it - min(shifts_us) for it in shifts_us} <= {0, HOUR_US}
+            return {shift_us - min(shifts_us) for shift_us in shifts_us} <= {0, HOUR_US}
 
         return agrees

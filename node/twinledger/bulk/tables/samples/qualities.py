@@ -66,7 +66,7 @@ def take_quality(
         return None
     is_plain = (
         "192" in qualities
-        or any(_VERDICT.match(it) or _FLAGS.match(it) for it in qualities)
+        or any(_VERDICT.match(quality) or _FLAGS.match(quality) for quality in qualities)
         or all(map(_YES_OR_NO.fullmatch, qualities))
     )
     is_plain |= any(folded(table.header[it]).startswith(("valid", "gültig")) for it in likely)
@@ -84,15 +84,15 @@ def take_quality(
 
 def _has_bad_flag(table: Table, column: int) -> bool:
     cells = (it for block in table.blocks() for it in {*block.columns[column]})
-    return any(_BAD_FLAG.match(written(each)) for each in cells)
+    return any(_BAD_FLAG.match(written(cell)) for cell in cells)
 
 
 def _qualities(table: Table, columns: list[int]) -> list[str]:
     """Returns the first few texts that occur in some columns."""
     texts: dict[str, None] = {}
     for block in table.blocks():
-        for each in columns:
-            texts |= dict.fromkeys(map(written, dict.fromkeys(block.columns[each])))
+        for column in columns:
+            texts |= dict.fromkeys(map(written, dict.fromkeys(block.columns[column])))
         if len(texts) > _QUALITIES_MAX:
             break
     return list(texts)[: _QUALITIES_MAX + 1]
@@ -101,7 +101,8 @@ def _qualities(table: Table, columns: list[int]) -> list[str]:
 def _ask(
     table: Table, columns: list[int], qualities: list[str], doubts: Doubts, *, can_be_series: bool
 ) -> None:
-    names, label = list(map(table.reference, columns)), table.label(columns[0])
+    names = list(map(table.reference, columns))
+    label = table.label(columns[0])
     unjudged = {"quality": None, "good": None}
     keep = FileAnswer("record all rows, without their qualities", {"ignore": names, **unjudged})
     if can_be_series:
@@ -123,11 +124,13 @@ def _ask(
         words = f"record only the rows that are {listed(map(quoted, good))}"
         return FileAnswer(words, {"quality": names[0], "good": good}, is_safe=is_safe)
 
-    answers = [keep, *(only([each]) for each in qualities[:_QUALITIES_MAX] if each)]
-    harmless = [it for it in qualities if _FLAGS.match(it) and not _BAD_FLAG.match(it)]
+    answers = [keep, *(only([quality]) for quality in qualities[:_QUALITIES_MAX] if quality)]
+    harmless = [
+        quality for quality in qualities if _FLAGS.match(quality) and not _BAD_FLAG.match(quality)
+    ]
     if good := list(filter(_GOOD.match, qualities)) or harmless:
         is_clear = len(qualities) <= _QUALITIES_MAX and all(
-            it in good or _VERDICT.match(it) for it in qualities
+            quality in good or _VERDICT.match(quality) for quality in qualities
         )
         answers = [only(good, is_safe=is_clear), keep._replace(is_safe=False)]
     doubts.add(

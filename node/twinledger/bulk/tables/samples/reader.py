@@ -91,12 +91,15 @@ class SampleReader:
     ) -> None:
         """With `one_series`, reads the table as `twin record` does for the series of this name."""
         self._doubts = doubts = Doubts(table.name)
-        sheet, headers = table.sheet, frozenset(table.header)
+        sheet = table.sheet
+        headers = frozenset(table.header)
         table, first, mapping = reshaped(table, mapping, doubts, one_series)
         if one_series is not None and isinstance(table, LongTable):
             detail = f"{table.name} has many samples in each row; only an import reads such a table"
             raise LedgerError(Code.BAD_REQUEST, detail)
-        self._table, self._mapping, self._tags = table, mapping, tags
+        self._table = table
+        self._mapping = mapping
+        self._tags = tags
         self._is_one_series = one_series is not None
         self.layout = layout = find_layout(table, first, mapping, doubts, one_series)
         self._origin = Origin(
@@ -148,7 +151,8 @@ class SampleReader:
 
     def _check_new_names(self) -> None:
         """Raises BAD_REQUEST if --rename joins two series, and notes a name that is absent."""
-        new_names, sources = self.layout.new_names, dict[tuple[str, str], str]()
+        new_names = self.layout.new_names
+        sources = dict[tuple[str, str], str]()
         for twin, series, _ in sorted(self._keys) if new_names else ():
             other = sources.setdefault((twin, new_names.get(series, series)), series)
             if other != series:
@@ -195,7 +199,8 @@ class SampleReader:
                 yield table.refusal(block.row(index), cause, quoted(text))
             keep[index] = False
         if keep is not None:
-            block, times_us = block.only(keep), list(compress(times_us, keep))
+            block = block.only(keep)
+            times_us = list(compress(times_us, keep))
         plain: dict[int, list[Any] | None] = {}
         for key, rows in self._series_in(block):
             if key.column not in plain:
@@ -209,7 +214,7 @@ class SampleReader:
         if self.layout.quality is None:
             return None
         cells = block.columns[self.layout.quality]
-        is_good = {each: written(each).casefold() in self._good for each in set(cells)}
+        is_good = {cell: written(cell).casefold() in self._good for cell in set(cells)}
         return list(map(is_good.__getitem__, cells))
 
     def _row_keys(self, block: Block) -> Iterator[Hashable]:
@@ -220,7 +225,8 @@ class SampleReader:
 
     def _series_in(self, block: Block) -> Iterator[tuple[SeriesKey, list[int] | None]]:
         """Yields each series of a block with the indexes of its rows; None stands for all."""
-        layout, twin = self.layout, self._mapping.twin or ""
+        layout = self.layout
+        twin = self._mapping.twin or ""
         groups: dict[Any, Any] = {("", ""): None} if block.lines else {}
         if layout.twin is not None or layout.series is not None or layout.groups:
             groups = defaultdict(list)
@@ -283,12 +289,13 @@ class SampleReader:
             return
         units = self._types.row_units(key, block, rows)
         values, has_faults = (cells, False) if numbers else self._values.read(key, cells)
-        times_us, lines = picked(times_us, rows), picked(block.lines, rows)
+        times_us = picked(times_us, rows)
+        lines = picked(block.lines, rows)
         texts = picked(block.columns[key.column], rows) if numbers else cells
         if not self._table.separator or key in self._values.cell_units:
             texts = self._digits(key, texts)
         if has_faults:
-            keep = [type(each) is not Fault for each in values]
+            keep = [type(value) is not Fault for value in values]
             faults = [(i, values[i]) for i, is_kept in enumerate(keep) if not is_kept]
             for index, fault in faults:
                 if fault is not GAP:
@@ -300,9 +307,14 @@ class SampleReader:
             if gaps := sum(fault is GAP for _, fault in faults):
                 yield Gaps(gaps)
             columns: Sequence[Sequence[Any]] = times_us, values, lines, texts, units
-            times_us, values, lines, texts, units = (list(compress(it, keep)) for it in columns)
+            times_us, values, lines, texts, units = (
+                list(compress(column, keep)) for column in columns
+            )
             if is_from_mirror(self._table) and self._table.separator:
-                values = [_MIRROR_GUARD.sub("", it) if type(it) is str else it for it in values]
+                values = [
+                    _MIRROR_GUARD.sub("", value) if type(value) is str else value
+                    for value in values
+                ]
         start = 0
         counts = [(unit, len(list(equal))) for unit, equal in groupby(units)]
         for beside, count in counts or [("", len(values))] if values else ():
@@ -325,15 +337,16 @@ class SampleReader:
         """Returns the digits of the cells that are texts. A typed number has no spelling."""
         if str not in map(type, cells):
             return []
-        return [self._values.digits(key, it) if type(it) is str else "" for it in cells]
+        return [self._values.digits(key, cell) if type(cell) is str else "" for cell in cells]
 
     def _example(self, records: Sequence[Record]) -> str | None:
-        runs = [each for each in records if isinstance(each, SampleRun)]
+        runs = [record for record in records if isinstance(record, SampleRun)]
         if not runs:
             return None
-        run = min(runs, key=lambda each: each.lines[0])
+        run = min(runs, key=lambda sample_run: sample_run.lines[0])
         name = run.series if self._mapping.twin else f"{run.twin}   {run.series}"
-        time, value = Timestamp(run.times_us[0]).isoformat(), value_label(run.values[0], 100)
+        time = Timestamp(run.times_us[0]).isoformat()
+        value = value_label(run.values[0], 100)
         if run.texts and type(run.values[0]) is int and re.match(r"0\d", str(run.texts[0])):
             value += f" ({value_label(run.texts[0], 100)} if its model wants a text)"
         return f"line {run.lines[0]} is read as   {time}   {printable(name, 200)} = {value}"

@@ -155,7 +155,7 @@ class SensorSearch:
         self._trusts_choice = trusts_choice
         self._table, self._columns = table, columns
         self._headers = headers = {
-            it: words(table.header[it]) for it in values if columns.cells(it)
+            value: words(table.header[value]) for value in values if columns.cells(value)
         }
         self._texts = set(columns.mostly(_is_label, headers))
         self._measured = len(headers) - len(self._texts)
@@ -175,12 +175,16 @@ class SensorSearch:
         """Takes the columns that name series already, and those that options declare as values."""
         candidates = set(filter(self._may_be_label, (self._texts | self._ids) - declared))
         numbers = [
-            each for each in self._headers if each not in self._texts and each not in self._ids
+            header
+            for header in self._headers
+            if header not in self._texts and header not in self._ids
         ]
-        rest = [each for each in numbers if each not in declared]
+        rest = [number for number in numbers if number not in declared]
         candidates.update(it for it in rest if self._may_number(it, is_first=it == numbers[0]))
         among = [
-            it for it in self._headers if it in candidates or (numbers[1:] and it not in declared)
+            header
+            for header in self._headers
+            if header in candidates or (numbers[1:] and header not in declared)
         ]
         # Every row has its sensor's number, while readings have gaps.
         among = [
@@ -235,7 +239,8 @@ class SensorSearch:
 
     def _may_be_label(self, index: int) -> bool:
         """Returns False for what is plainly measured. A depth has a unit, and may still be one."""
-        header, unit = self._headers[index], self._table.unit(index)
+        header = self._headers[index]
+        unit = self._table.unit(index)
         is_measured = read_unit(unit) and not may_be_label(unit)
         is_value = VALUE.fullmatch(header) and index not in self._texts
         return bool(_PLACE.search(header)) or not (is_measured or is_value)
@@ -253,7 +258,8 @@ class SensorSearch:
         return are_whole and takes_turns([*pairwise(cells)])
 
     def _role(self, survey: LabelSurvey, index: int) -> _Role:
-        counts, header = survey.texts(index), self._headers[index]
+        counts = survey.texts(index)
+        header = self._headers[index]
         is_label = index in self._texts or index in self._ids
         is_named = self._is_named(index) and not all(
             map(_STATE_CELL.fullmatch, filter(None, counts))
@@ -285,7 +291,8 @@ class SensorSearch:
 
     def _is_evident(self, survey: LabelSurvey, index: int) -> bool:
         """Returns whether a column that may name sensors is reason enough to stop."""
-        header, is_text = self._headers[index], index in self._texts
+        header = self._headers[index]
+        is_text = index in self._texts
         # Autumn's repeated hour gives any column a few clashes.
         has_clashes = survey.clashes[index] > (0 if header.endswith(" id") else survey.rows // 20)
         if (is_text and not self._trusts_choice) or has_clashes or index in self._ids:
@@ -314,7 +321,8 @@ class SensorSearch:
         )
 
     def _changing_role(self, survey: LabelSurvey, index: int, *, is_named: bool) -> _Role:
-        is_text, is_long = index in self._texts, survey.rows >= _ROWS_MIN
+        is_text = index in self._texts
+        is_long = survey.rows >= _ROWS_MIN
         if survey.shares_times(index):
             is_proven = is_text and is_long and survey.clashes[index] >= survey.times
             return _Role.SENSOR if is_named or is_proven else _Role.POSSIBLE
@@ -339,7 +347,8 @@ def ask_for_sensors(
     table: Table, sensors: Sensors, mapping: TableMapping, doubts: Doubts, *, is_one_series: bool
 ) -> None:
     """Adds the doubt whether some columns name sensors."""
-    names, label = list(map(table.reference, sensors.columns)), table.label(sensors.columns[0])
+    names = list(map(table.reference, sensors.columns))
+    label = table.label(sensors.columns[0])
     problem = f"the column{'s' * (len(names) > 1)} {table.labels(sensors.columns)}"
     problem += " may say what each row measures"
     if is_one_series:
@@ -357,7 +366,7 @@ def ask_for_sensors(
             is_safe=sensors.is_likely and not mapping.tags,
         )
     ]
-    groups = " ".join(f"--group-by {table.label(each)}" for each in sensors.columns)
+    groups = " ".join(f"--group-by {table.label(column)}" for column in sensors.columns)
     advice = f"add --series-column COL, --twin-column COL or {groups} for sensors"
     if not (mapping.twin_column or mapping.tags):
         twins = {"twin": None, "twin_column": names[0], "group_by": names[1:]}
@@ -381,9 +390,9 @@ def _is_state(header: str, counts: Counter[str]) -> bool:
     is_sparse = (
         4 * sum(count for it, count in counts.items() if form_of(it) == EMPTY) > counts.total()
     )
-    others = [each for each in names if not _STATE_CELL.fullmatch(each)]
+    others = [name for name in names if not _STATE_CELL.fullmatch(name)]
     is_wind = all(map(_COMPASS.fullmatch, others)) and (
-        "wind" in header or any(it[1:] for it in others)
+        "wind" in header or any(other[1:] for other in others)
     )
     is_reading = 2 * len(names) < len(counts) - 1  # numbers, with a word for a fault
     return is_sparse or not others or is_wind or is_reading or bool(STATE.search(header))

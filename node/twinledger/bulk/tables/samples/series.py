@@ -57,8 +57,11 @@ class SeriesTypes:
         doubts: Doubts,
         one_series: str | None,
     ) -> None:
-        self._table, self._layout, self._doubts = table, layout, doubts
-        self._one_series, self._has_tags = one_series, bool(mapping.tags)
+        self._table = table
+        self._layout = layout
+        self._doubts = doubts
+        self._one_series = one_series
+        self._has_tags = bool(mapping.tags)
         self._forced = self._by_subject("--number", dict.fromkeys(mapping.number, Kind.NUMBER))
         self._forced |= self._by_subject("--text", dict.fromkeys(mapping.text, Kind.WORD))
         self._given_units = self._by_subject("--unit", mapping.units())
@@ -80,7 +83,8 @@ class SeriesTypes:
             unit = values.unit(key, beside, self._unit_above(key.column))
         if wanted := self._wanted_unit(key):
             run.values = self._converted(key, run.values, unit_under(key.series, unit), wanted)
-            unit, run.texts = wanted, ()
+            unit = wanted
+            run.texts = ()
         run.unit = unit_under(key.series, beyond_name(self._one_series or run.series, unit))
         possible = self._layout.possible_units, self._table.group_units.get(key.column, "")
         if any(possible) and not (given or wanted):
@@ -142,7 +146,7 @@ class SeriesTypes:
         choices: dict[int | str, Choice] = {}
         for name, choice in given.items():
             if name == "*":
-                choices |= {it: choice for it in self._layout.values if it not in choices}
+                choices |= {value: choice for value in self._layout.values if value not in choices}
             elif self._layout.series is None and not self._layout.groups:
                 named = [
                     i for i, it in self._layout.values.items() if name in (it, self._one_series)
@@ -180,7 +184,7 @@ class SeriesTypes:
             stated = f"is in {quoted_unit(unit)}" if unit else "has no unit"
             detail = f"{quoted(key.series)} {stated}, so --convert cannot make it {name}"
             raise LedgerError(Code.BAD_REQUEST, f"{self._table.name}: {detail}")
-        return [converted(each, unit, name) for each in values]
+        return [converted(value, unit, name) for value in values]
 
 
 def picked(cells: Sequence[Any], rows: list[int] | None) -> list[Any]:

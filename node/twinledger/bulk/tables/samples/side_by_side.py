@@ -58,13 +58,17 @@ def stacked(
     """
     options = [time_option(table, each) for each in mapping.time]
     own = sorted({table.index(it, "--time") for it, marks in options if "own" in marks})
-    dated = [i for i, it in enumerate(first.columns) if it and looks_like_time(written(it[0]))]
+    dated = [
+        i
+        for i, column in enumerate(first.columns)
+        if column and looks_like_time(written(column[0]))
+    ]
     if not own and (mapping.time or mapping.group_by or not dated[1:]):
         return table, mapping
     columns = Columns(table, first, mapping, doubts)
     times, left_out = _take_times(table, columns, own, dated)
-    starts = [it[0] for it in times]
-    zones = {stated_zone([heading_of(table, it) for it in each]) for each in times}
+    starts = [time[0] for time in times]
+    zones = {stated_zone([heading_of(table, it) for it in time]) for time in times}
     needs_runs = len(zones) > 1 or one_series is not None or _OF_ONE_TABLE & mapping.given().keys()
     groups = [columns.take(each, "--group-by") for each in mapping.group_by]
     side = side_of_values(table, columns, times, columns.free)
@@ -77,8 +81,9 @@ def stacked(
     owners = _times_by_column(sorted([*columns.free, *groups]), times, side)
     wanted = table.find(mapping.value_column or one_series or "?")
     chosen = columns.take_chosen() or ({} if wanted is None else {wanted: ""})
-    is_chosen, names = bool(chosen), columns.take_rest(chosen)
-    times_of = {it: owners[it] for it in names}
+    is_chosen = bool(chosen)
+    names = columns.take_rest(chosen)
+    times_of = {name: owners[name] for name in names}
     if is_chosen and len({it[0] for it in times_of.values()}) == 1:
         return table, replace(mapping, time=tuple(map(table.reference, times_of[min(names)])))
     if needs_runs:
@@ -86,8 +91,8 @@ def stacked(
             return table, mapping
         detail = f"{table.name}: these zones or options need a run for each column of times"
         raise LedgerError(Code.BAD_REQUEST, f"{detail}; choose its values with --column COL")
-    shared = [it for it in groups if side != "before" and it < starts[0]]
-    keys = {it[0]: [i for i in groups if owners[i] == it or i in shared] for it in times}
+    shared = [group for group in groups if side != "before" and group < starts[0]]
+    keys = {time[0]: [i for i in groups if owners[i] == time or i in shared] for time in times}
     declared = {*columns.typed(), *(names if is_chosen else ())}
     _check_sensors(table, first, columns, owners, keys, declared, doubts)
     renamed = {table.find(column_in(table, it)[0]) for it in mapping.rename}
@@ -114,10 +119,10 @@ def _take_times(
 ) -> tuple[list[list[int]], dict[str, list[int]]]:
     """Returns each table's columns of times, and the columns to leave out, by their note."""
     starts = own or [it for it in dated if it in columns.free]
-    clocks = columns.mostly(is_clock, (it + 1 for it in starts if it + 1 in columns.free))
-    ends = [it for it in _ends(table, columns, starts, clocks) if it not in own]
-    starts = [it for it in starts if it not in ends]
-    times = [[it, it + 1] if it + 1 in clocks else [it] for it in starts]
+    clocks = columns.mostly(is_clock, (start + 1 for start in starts if start + 1 in columns.free))
+    ends = [end for end in _ends(table, columns, starts, clocks) if end not in own]
+    starts = [start for start in starts if start not in ends]
+    times = [[start, start + 1] if start + 1 in clocks else [start] for start in starts]
     counters = _counters(table, columns, starts)
     columns.free = dict.fromkeys(sorted({*columns.free} - {*starts, *clocks, *ends, *counters}))
     return times, {"row numbers left out: {}": counters, "ends of intervals left out: {}": ends}
@@ -125,16 +130,17 @@ def _take_times(
 
 def _times_by_column(indexes: list[int], times: list[list[int]], side: str) -> dict[int, list[int]]:
     """Gives each column the last time before it, or the next if values stand "before"."""
-    starts = [it[0] for it in times]
+    starts = [time[0] for time in times]
     borders = starts[:-1] if side == "before" else starts[1:]
-    return {it: times[bisect(borders, it)] for it in indexes}
+    return {index: times[bisect(borders, index)] for index in indexes}
 
 
 def _stack(values: Sequence[_Values], affixes: dict[str, Affixes], block: Block) -> Block:
     """Returns a row for each value. A line without any becomes an empty row."""
     rows: list[Row] = []
     for each in values:
-        times, series = _texts(block, each.times), _names(block, each.keys, each.name, affixes)
+        times = _texts(block, each.times)
+        series = _names(block, each.keys, each.name, affixes)
         cells = zip(block.lines, times, series, block.columns[each.column], strict=True)
         rows += [
             (line, (time, name, cell, each.unit))
@@ -177,19 +183,19 @@ def _ends(
     table: Table, columns: Columns, starts: Sequence[int], clocks: Sequence[int]
 ) -> list[int]:
     """Returns the columns right after a time that hold the end of its interval."""
-    after = [it + 1 + (it + 1 in clocks) for it in starts]
+    after = [start + 1 + (start + 1 in clocks) for start in starts]
     named = [it for it in after if it in columns.free and END_WORDS.search(words(table.header[it]))]
     ends = columns.mostly(lambda it: looks_like_time(it) or is_clock(it), named)
-    return ends + columns.mostly(is_clock, (it + 1 for it in ends if it + 1 in columns.free))
+    return ends + columns.mostly(is_clock, (end + 1 for end in ends if end + 1 in columns.free))
 
 
 def _ask_whose_times(table: Table, times: list[list[int]], side: str, doubts: Doubts) -> None:
     """A single column called just "Time" is taken, and `other_times` compares the rest with it."""
-    starts = [it[0] for it in times]
-    named = [it for it in starts if TIME_HEADER.fullmatch(folded(table.header[it]))]
+    starts = [time[0] for time in times]
+    named = [start for start in starts if TIME_HEADER.fullmatch(folded(table.header[start]))]
     if not (side and starts[1:] and have_alike_headers(table, starts)) or len(named) == 1:
         return
-    first, *others = ([*map(table.reference, it)] for it in times)
+    first, *others = ([*map(table.reference, time)] for time in times)
     doubts.add(
         f"the time may be in the columns {listed(table.label(it[0]) for it in times)}: add --time"
         f" COL=own for each if it has the times of the values {side} it, or else choose one with"
@@ -199,7 +205,7 @@ def _ask_whose_times(table: Table, times: list[list[int]], side: str, doubts: Do
             own_answer(table, times, side),
             FileAnswer(
                 f"all values are of the time in column {first[0]}",
-                {"time": first, "ignore": [it for each in others for it in each]},
+                {"time": first, "ignore": [it for other in others for it in other]},
             ),
         ],
     )
@@ -216,9 +222,9 @@ def _check_sensors(
     doubts: Doubts,
 ) -> None:
     """Asks about columns that may name sensors. `keys` do so already, by their column of times."""
-    own = [f"{table.reference(it)}=own" for it in keys]
+    own = [f"{table.reference(key)}=own" for key in keys]
     for time, indexes in groupby(owners, owners.__getitem__):
-        values = [it for it in indexes if it not in keys[time[0]]]
+        values = [index for index in indexes if index not in keys[time[0]]]
         search = SensorSearch(table, columns, values, is_chosen=True, trusts_choice=False)
         sensors = search.find(first, time, keys[time[0]], declared)
         if names := list(map(table.reference, sensors.columns)):
@@ -239,7 +245,7 @@ def _names(block: Block, keys: Sequence[int], name: str, affixes: dict[str, Affi
     """Returns the series of each row, after the names of its sensor."""
     if not keys:
         return [name] * len(block.lines)
-    sensors = ([f"{name_in(cell) or '-'}/" for cell in block.columns[it]] for it in keys)
+    sensors = ([f"{name_in(cell) or '-'}/" for cell in block.columns[key]] for key in keys)
     return [Affixes(it, "", len(keys)).noted_in(affixes, name) for it in zip(*sensors, strict=True)]
 
 
@@ -255,7 +261,7 @@ def _texts(block: Block, time: Sequence[int]) -> list[str]:
 
 def _counters(table: Table, columns: Columns, starts: Sequence[int]) -> list[int]:
     """Returns the columns of row numbers, if each table begins with one."""
-    before = [it - 1 for it in starts]
+    before = [start - 1 for start in starts]
     if -1 in before or len({table.header[it] for it in before}) > 1:
         return []
     pairs = [it for index in before for it in pairwise(columns.cells(index))]
@@ -269,21 +275,21 @@ def _are_alike(table: Table, columns: Columns, times: Sequence[Sequence[int]]) -
     A column such as "Time of maximum" says nothing about the values after it.
     """
     values = [it for it in columns.free if columns.cells(it)]
-    starts = [it[0] for it in times]
-    if not starts[1:] or {bisect(starts, it) - 1 for it in values} != {*range(len(starts))}:
+    starts = [time[0] for time in times]
+    if not starts[1:] or {bisect(starts, value) - 1 for value in values} != {*range(len(starts))}:
         return False
     headers = list(map(words, table.header))
     if columns.mostly(numeral_of, values) != values or any(
-        METER.fullmatch(headers[it]) or headers[it] == "id" for it in values
+        METER.fullmatch(headers[value]) or headers[value] == "id" for value in values
     ):
         return False
-    if len({headers[it] for it in starts}) == 1:
-        counts = Counter(bisect(starts, it) for it in values)
+    if len({headers[start] for start in starts}) == 1:
+        counts = Counter(bisect(starts, value) for value in values)
         return bool(headers[starts[0]]) and len({*counts.values()}) == 1
     widths = {b - a for a, b in pairwise([*starts, len(headers)])}
-    if len(widths) > 1 or any(headers[it - 1] in headers[it].split() for it in starts[1:]):
+    if len(widths) > 1 or any(headers[start - 1] in headers[start].split() for start in starts[1:]):
         return False
     if have_alike_headers(table, starts):
         return True
-    pairs = [({*headers[it[0]].split()}, {*headers[it[-1] + 1].split()}) for it in times]
+    pairs = [({*headers[time[0]].split()}, {*headers[time[-1] + 1].split()}) for time in times]
     return all(a & b for a, b in pairs) and len({frozenset(a - b) for a, b in pairs}) == 1

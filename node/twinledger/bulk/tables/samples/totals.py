@@ -65,10 +65,10 @@ def without_totals(
     def sorted_out(block: Block) -> Block:
         if not (lines := totals_in(block)):
             return block
-        totals = [(block.row(i), _TOTALS) for i, it in enumerate(block.lines) if it in lines]
+        totals = [(block.row(i), _TOTALS) for i, line in enumerate(block.lines) if line in lines]
         if not mapping.totals:
             _ask(totals[0][0], doubts)
-        others = block.only([it not in lines for it in block.lines])
+        others = block.only([line not in lines for line in block.lines])
         return others._replace(remarks=[*block.remarks, *totals])
 
     return replace(table, blocks=lambda: map(sorted_out, table.blocks())), sorted_out(first)
@@ -94,9 +94,11 @@ def _finder(table: Table, first: Block, mapping: TableMapping) -> Callable[[Bloc
     options = filter(None, (mapping.twin_column, mapping.series_column, *mapping.group_by))
     keys = {i for i in map(table.find, options) if i is not None}
     keys.update(
-        i for i, it in enumerate(headers) if METER.fullmatch(it) or it.endswith(("id", "twin"))
+        i
+        for i, header in enumerate(headers)
+        if METER.fullmatch(header) or header.endswith(("id", "twin"))
     )
-    dated = [i for i, it in enumerate(first.columns) if looks_like_time(written(it[0]))]
+    dated = [i for i, column in enumerate(first.columns) if looks_like_time(written(column[0]))]
     starts, ends = ([i for i in dated if it.search(headers[i])] for it in (START_WORDS, END_WORDS))
     if len(starts) != 1 or ends != [starts[0] + 1]:
         return _Marks(table, first, dated, keys, is_expected=bool(mapping.totals)).totals_in
@@ -126,8 +128,10 @@ class _Marks:
     ) -> None:
         self._table, self._first = table, first
         self._share_min = 0.2 if is_expected else 0.5  # an answer must hold while its file grows
-        heads = {i: it[:HEAD_ROWS] for i, it in enumerate(first.columns[:_COLUMNS_EXAMINED])}
-        self._values = [it for it in heads if it not in keys and it not in dated]
+        heads = {
+            i: column[:HEAD_ROWS] for i, column in enumerate(first.columns[:_COLUMNS_EXAMINED])
+        }
+        self._values = [head for head in heads if head not in keys and head not in dated]
         self._labels = [
             i for i in self._values if not any(numeral_of(written(it)) for it in heads[i])
         ]
@@ -139,7 +143,7 @@ class _Marks:
             i for i, (cell, count) in usual.items() if not cell or 2 * count > len(heads[i])
         ]
         self._usual = {usual[i][0] for i in self._remarks}
-        self._has_words = any(self._with_word(first.columns[it]) for it in self._remarks)
+        self._has_words = any(self._with_word(first.columns[remark]) for remark in self._remarks)
 
     def totals_in(self, block: Block) -> set[int]:
         """Returns the lines of a block's totals."""
@@ -162,7 +166,7 @@ class _Marks:
             for i in self._remarks
         }
         for i in self._times if self._has_words or any(texts.values()) else ():
-            texts = {i: {it: it for it in self._marks(i, block.columns[i])}, **texts}
+            texts = {i: {mark: mark for mark in self._marks(i, block.columns[i])}, **texts}
         return {
             line: (index, known[cell])
             for index, known in texts.items()
@@ -196,7 +200,10 @@ class _Marks:
         )
         # Among many columns, one adds up by chance.
         width = len(self._values) - len(self._labels)
-        return {it: it in proofs and 4 * proofs[it] * counts[it] >= width for it in counts}
+        return {
+            count: count in proofs and 4 * proofs[count] * counts[count] >= width
+            for count in counts
+        }
 
     def _adding_up(
         self, runs: list[tuple[_Hint | None, bool, dict[int, _Sum]]], column: int
@@ -205,13 +212,14 @@ class _Marks:
         so_far = top = last_total = last_grand_total = (0.0, 0)
         last_alike: dict[_Hint | None, _Sum] = {}
         for hint, is_marked, sums in runs:
-            own, is_total = sums[column], is_marked
+            own = sums[column]
+            is_total = is_marked
             if hint:
                 starts = [top, last_grand_total]
                 if hint[0] in self._remarks:
                     starts += last_total, last_alike.get(hint, top)
                 spans = ((so_far[0] - total, so_far[1] - terms) for total, terms in starts)
-                if is_total := any(_adds_up(own, it) for it in spans):
+                if is_total := any(_adds_up(own, span) for span in spans):
                     yield hint
                     last_grand_total = so_far if last_total == so_far else last_grand_total
             if is_total:
@@ -230,7 +238,7 @@ class _Marks:
 
     def _marks(self, index: int, cells: Sequence[Any]) -> set[str]:
         if index in self._times:
-            days = {it for it in cells if isinstance(it, str) and ":" not in it}
+            days = {cell for cell in cells if isinstance(cell, str) and ":" not in cell}
             return set(filter(looks_like_time, days))
         return {it for it in {*cells} if isinstance(it, str) and _WORD.fullmatch(it.strip())}
 
@@ -274,7 +282,9 @@ class _Periods:
     """A total starts with one shorter row, ends with another, and stands next to one of them."""
 
     def __init__(self, table: Table, start: int, dated: list[int], keys: set[int]) -> None:
-        self._table, self._span, self._keys = table, slice(start, start + 2), keys
+        self._table = table
+        self._span = slice(start, start + 2)
+        self._keys = keys
         self._others = {*range(len(table.header))} - {*dated, *keys}
 
     def total_lines(self) -> set[int]:
@@ -304,9 +314,9 @@ class _Periods:
 
     def _includes(self, total: Sequence[Any], row: Sequence[Any]) -> bool:
         """Returns whether a row has a shorter period of one of the same series."""
-        pairs = [(written(total[it]), written(row[it])) for it in self._others]
+        pairs = [(written(total[other]), written(row[other])) for other in self._others]
         return (
-            all(total[it] in ("", row[it]) for it in self._keys)
+            all(total[key] in ("", row[key]) for key in self._keys)
             and all(it in ("", own) or numeral_of(it) or _is_remark(it, own) for it, own in pairs)
             and (
                 any(numeral_of(it) and own for it, own in pairs)
@@ -325,8 +335,8 @@ def _is_longer(outer: _Span, inner: _Span) -> bool:
     cells = [*map(written, (outer[0], *inner, outer[1]))]
     for order in ORDERS if outer != inner else ():
         with suppress(ValueError):
-            times = (parse_date_and_clock(it, order) for it in cells)
-            times_us = [it.clock_us - (it.offset_us or 0) for it in times]
+            times = (parse_date_and_clock(cell, order) for cell in cells)
+            times_us = [time.clock_us - (time.offset_us or 0) for time in times]
             # A day's row may have the same date for its start and its end.
             if times_us == sorted(times_us) and (inner[0] != inner[1] or ":" not in cells[1]):
                 return True

@@ -22,7 +22,7 @@ _HEADING_LINES: Final = 8
 def cells_in(line: str) -> list[str]:
     """Returns the cells of a line of data."""
     cells: list[str] = _CELL.findall(line)
-    return [each.strip('"') for each in cells] if '"' in line else cells
+    return [cell.strip('"') for cell in cells] if '"' in line else cells
 
 
 def has_remarks(lines: Sequence[str], width: int) -> bool:
@@ -60,7 +60,7 @@ def _fitted(line: str, below: str, data: Shape) -> list[str]:
     """Returns the cells of a line of names or units; none if it does not fit the data below."""
     for mark in ";,":  # names may have a separator that the data has not
         if 4 * line.count(mark) >= 3 * data.width and not line.lstrip()[0].isdigit():
-            return [each.strip() for each in line.strip().rstrip(mark).split(mark)]
+            return [part.strip() for part in line.strip().rstrip(mark).split(mark)]
     splits = [cells_in(line), re.split(r"\s{2,}|\t", line.strip()), _NAME.findall(line)]
     clock = data.forms.find(TIME + TIME_OF_DAY) + 1
     if len(splits[1]) == data.width - 1 and clock:
@@ -82,9 +82,10 @@ def _fitted(line: str, below: str, data: Shape) -> list[str]:
 
 def _by_position(line: str, below: str) -> list[str]:
     """Gives each word to the column that it stands above, or else to that of its neighbour."""
-    spans = [each.span() for each in _CELL.finditer(below)]
+    spans = [match.span() for match in _CELL.finditer(below)]
     ends = [end for _, end in spans]
-    cells, last = [""] * len(spans), 0
+    cells = [""] * len(spans)
+    last = 0
     for word in re.finditer(r"\S+", line):
         index = bisect_right(ends, word.start())
         if index + 1 < len(spans) and spans[index + 1][0] < word.end():

@@ -168,35 +168,39 @@ class _Reading(NamedTuple):
 def code_page_of(pieces: Iterable[bytes], name: str, line: int = 0) -> str:
     """Returns the code page of a text, or raises FILE_AMBIGUOUS with a word in the likely ones."""
     words = _words(pieces)
-    in_utf8 = [each for each in words if "\ufffd" not in each.decode(errors="replace")]
+    in_utf8 = [word for word in words if "\ufffd" not in word.decode(errors="replace")]
     if len(in_utf8) == len(words):
         return "utf-8"
     western = _reading(WESTERN, words)
     if not western.faults_in_one_language and not in_utf8:
         if rivals := _rivals(words):
-            example = next(i for i, it in enumerate(rivals[0].words) if it != western.words[i])
+            example = next(i for i, word in enumerate(rivals[0].words) if word != western.words[i])
             raise _question(name, line, _UNCERTAIN, [*rivals, western], example)
         return WESTERN
     best, *others = readings = _readings(words)
     example = max(western.odd or [0], key=lambda i: best.words[i] != western.words[i])
     mixed = [each for each in in_utf8 if re.search(rb"[\xc2-\xc5\xe2]", each)]
     if mixed and (best.faults or 2 * len(mixed) >= len(words)):
-        rest = _readings([each for each in words if each not in in_utf8])
+        rest = _readings([word for word in words if word not in in_utf8])
         problem = f"not UTF-8, although {quoted(mixed[0])} is"
         raise _question(name, line, problem, rest[:_ANSWERS_MAX], 0, MIXED)
     if "\ufffd" not in "".join(western.words) and _is_western(western, readings, words):
         return WESTERN
     if _is_proved(best, others, western):
         return best.page
-    likely = [each for each in readings if each.faults <= best.faults + len(words) // 10]
+    likely = [reading for reading in readings if reading.faults <= best.faults + len(words) // 10]
     likely = likely[:_ANSWERS_MAX]
-    likely += [it for it in readings if it.words == western.words and it not in likely]
+    likely += [
+        reading for reading in readings if reading.words == western.words and reading not in likely
+    ]
     if len(likely) == 1 and not best.faults_in_one_language and len(words) >= _WORDS_OF_PROOF:
         return best.page
-    if not any(re.search(rb"[\x80-\xff].?[\x80-\xff]", each) for each in words):
+    if not any(re.search(rb"[\x80-\xff].?[\x80-\xff]", word) for word in words):
         # A stray byte makes an East Asian character with nearly any letter after it.
-        likely.sort(key=lambda it: sum(map(len, it.words)) < sum(map(len, words)))
-    example = max([example, *range(len(words))], key=lambda i: len({it.words[i] for it in likely}))
+        likely.sort(key=lambda reading: sum(map(len, reading.words)) < sum(map(len, words)))
+    example = max(
+        [example, *range(len(words))], key=lambda i: len({reading.words[i] for reading in likely})
+    )
     raise _question(name, line, _UNCERTAIN, likely, example)
 
 
@@ -216,32 +220,34 @@ def decoded(raw: bytes, encoding: str) -> str:
 
 def _rivals(words: Sequence[bytes]) -> list[_Reading]:
     """Returns the flawless readings of a text that passes for CP1252, but not plainly."""
-    texts = {i: each.decode(WESTERN, "replace") for i, each in enumerate(words)}
+    texts = {i: word.decode(WESTERN, "replace") for i, word in enumerate(words)}
     rare = [i for i, each in texts.items() if re.search(_RARE_IN_WEST, each.lower())]
     readings = (_reading(page, words) for page in ("cp1250", "cp1254", "cp1257") if rare)
     rivals: dict[tuple[str, ...], _Reading] = {}
-    for each in readings:
-        if not each.faults_in_one_language and any(each.words[i] != texts[i] for i in rare):
-            rivals.setdefault(tuple(each.words), each)
+    for reading in readings:
+        if not reading.faults_in_one_language and any(reading.words[i] != texts[i] for i in rare):
+            rivals.setdefault(tuple(reading.words), reading)
     return list(rivals.values())
 
 
 def _is_western(western: _Reading, readings: Sequence[_Reading], words: Sequence[bytes]) -> bool:
     """Returns whether a text is CP1252 although it has odd words, or several languages."""
-    rivals = [each for each in readings if each.words != western.words]
+    rivals = [reading for reading in readings if reading.words != western.words]
     if not western.odd:
-        return all(each.faults_in_one_language for each in rivals)
-    (same,) = (each for each in readings if each.words == western.words)  # Slovak, perhaps
+        return all(rival.faults_in_one_language for rival in rivals)
+    (same,) = (reading for reading in readings if reading.words == western.words)  # Slovak, perhaps
     run = rb"[\x80-\xff]{2}" if 2 * same.faults > len(words) else _OTHER_SCRIPT
     is_other_script = any(re.search(run, words[each]) for each in same.odd)
-    return not is_other_script and all(it[:2] >= western[:2] or it[:2] > same[:2] for it in rivals)
+    return not is_other_script and all(
+        rival[:2] >= western[:2] or rival[:2] > same[:2] for rival in rivals
+    )
 
 
 def _is_proved(best: _Reading, others: Sequence[_Reading], western: _Reading) -> bool:
     if not best.lacks_known_word:
-        return all(each[:2] > best[:2] for each in others)
+        return all(other[:2] > best[:2] for other in others)
     is_latin = _PAGES[best.page][1] in (_WEST, _CENTRAL, _TURKISH, _BALTIC)
-    is_alone = all(each.faults_in_one_language > 1 for each in others)
+    is_alone = all(other.faults_in_one_language > 1 for other in others)
     is_flawless = not best.faults_in_one_language
     return is_latin and is_flawless and is_alone and western.faults >= _WORDS_OF_PROOF
 
@@ -249,7 +255,9 @@ def _is_proved(best: _Reading, others: Sequence[_Reading], western: _Reading) ->
 def _question(
     name: str, line: int, problem: str, readings: Sequence[_Reading], example: int, prefix: str = ""
 ) -> LedgerError:
-    words = {it.page: quoted(it.words[example]) for it in readings[: _ANSWERS_MAX + 1]}
+    words = {
+        reading.page: quoted(reading.words[example]) for reading in readings[: _ANSWERS_MAX + 1]
+    }
     advice = ", or ".join(f"--encoding {prefix}{page} for {word}" for page, word in words.items())
     answers = [
         FileAnswer(f"{it} ({_PAGES[page][0]})", {"encoding": prefix + page})
@@ -279,9 +287,9 @@ def _words(pieces: Iterable[bytes]) -> list[bytes]:
 def _readings(words: Sequence[bytes]) -> list[_Reading]:
     """Returns the valid readings that differ, the best first. The pages of DOS read any byte."""
     distinct: dict[tuple[str, ...], _Reading] = {}
-    for each in sorted(_reading(page, words) for page in _PAGES):
-        if not any("\ufffd" in word for word in each.words):
-            distinct.setdefault(tuple(each.words), each)
+    for reading in sorted(_reading(page, words) for page in _PAGES):
+        if not any("\ufffd" in word for word in reading.words):
+            distinct.setdefault(tuple(reading.words), reading)
     return list(distinct.values())
 
 
@@ -311,7 +319,7 @@ def _reading(page: str, raw: Sequence[bytes]) -> _Reading:
 def _parts(word: str) -> list[str]:
     """Returns the runs of letters that are not all ASCII, with any sign that is out of place."""
     word = re.sub(r"(?<=\w[a-zß-ÿ])(?=[A-ZÄÖÜÅØÉ][a-zß-ÿ])|[.@\[-`{-~]", " ", word)  # camelCase
-    return [each for each in re.sub(_SIGN, " ", word).split(" ") if not each.isascii()]
+    return [part for part in re.sub(_SIGN, " ", word).split(" ") if not part.isascii()]
 
 
 def _spells(language: _Language, word: str) -> bool:

@@ -101,7 +101,7 @@ def _given(mapping: TableMapping) -> str | None:
 def _separator(lines: Sequence[str], mapping: TableMapping) -> str:
     """Returns the separator that gives the most rows of one width, with times and a header."""
     if len(lines) > HEAD_ROWS and not (
-        mapping.id or any('"' in it and it.count('"') % 2 for it in lines)
+        mapping.id or any('"' in line and line.count('"') % 2 for line in lines)
     ):
         lines = [*lines[: HEAD_ROWS // 4], *lines[-HEAD_ROWS * 3 // 4 :]]  # titles may be many
     lines = lines[:HEAD_ROWS]
@@ -111,16 +111,16 @@ def _separator(lines: Sequence[str], mapping: TableMapping) -> str:
         with suppress(csv.Error):  # it is reported when the file is read
             rows.extend(csv.reader(lines, delimiter=separator, skipinitialspace=True))
         begins_with_time = bool(rows and rows[0][1:]) and looks_like_time(rows[0][0])
-        rows = [[*map(unwrapped, each[:100])] for each in rows if len(each) > 1]
+        rows = [[*map(unwrapped, row[:100])] for row in rows if len(row) > 1]
         return (
             max(Counter(map(len, rows)).values(), default=0)
-            + sum(any(map(looks_like_time, each)) for each in rows)
-            - _WEIGHT_OF_HEADER * sum(bool(_UNSPLIT.match(each[1])) for each in rows)
+            + sum(any(map(looks_like_time, row)) for row in rows)
+            - _WEIGHT_OF_HEADER * sum(bool(_UNSPLIT.match(row[1])) for row in rows)
             + begins_with_time
-            + _WEIGHT_OF_HEADER * any(names_a_column(each, mapping) for each in rows)
+            + _WEIGHT_OF_HEADER * any(names_a_column(row, mapping) for row in rows)
         )
 
-    scores = {each: score(each) for each in _SEPARATORS if any(each in it for it in lines)}
+    scores = {each: score(each) for each in _SEPARATORS if any(each in line for line in lines)}
     best = max(scores, key=scores.__getitem__) if any(scores.values()) else ","
     return (
         _SPACES if not (mapping.id or mapping.source_column) and _is_aligned(lines, best) else best
@@ -132,7 +132,9 @@ def _is_aligned(lines: Sequence[str], separator: str) -> bool:
     votes = 0
     for line in lines[:: 1 + len(lines) // _LINES_TRIED]:
         spaced = Shape((0, cells_in(line))).forms
-        other = Shape((0, [unwrapped(it.strip()).strip('"') for it in line.split(separator)])).forms
+        other = Shape(
+            (0, [unwrapped(part.strip()).strip('"') for part in line.split(separator)])
+        ).forms
         numbers = spaced.count(NUMBER)
         is_split = other.count(NUMBER) > numbers or (NUMBER in other and DIGITS not in other[:1])
         if len(other) > 1 and (TIME in other or is_split):
@@ -171,7 +173,8 @@ class _Text:
             return
         index = 0
         while index < len(lines):
-            text, rest = lines[index], map(lines.__getitem__, range(index + 1, len(lines)))
+            text = lines[index]
+            rest = map(lines.__getitem__, range(index + 1, len(lines)))
             try:
                 (row,), end = self._parsed([text], rest, line + index)
             except LedgerError:  # in a row of data, it is raised again when that is read
@@ -192,12 +195,13 @@ class _Text:
             text = (mark + file.read(_TAIL_BYTES + 4)).decode(self.encoding, "replace")
         lines = text.splitlines(keepends=True)[1:]
         if self.separator == _SPACES:
-            return [(0, cells_in(each)) for each in lines]
+            return [(0, cells_in(line)) for line in lines]
         # Each line is read alone, since the first may begin within quotes.
         rows = (
-            next(csv.reader([it], delimiter=self.separator, skipinitialspace=True)) for it in lines
+            next(csv.reader([line], delimiter=self.separator, skipinitialspace=True))
+            for line in lines
         )
-        return [(0, [*map(self.unwrap, each)]) for each in rows]
+        return [(0, [*map(self.unwrap, row)]) for row in rows]
 
     def has_last_line_end(self) -> bool:
         with self.path.open("rb") as file:
@@ -205,7 +209,8 @@ class _Text:
             return file.read().rstrip(b"\0").endswith((b"\n", b"\r"))
 
     def blocks(self, heading: Heading) -> Iterator[Block]:
-        width, line = len(heading.header), heading.first_line - 1
+        width = len(heading.header)
+        line = heading.first_line - 1
         with errors_naming(Path(self.name), Code.FILE_UNREADABLE), self._opened(line) as file:
             while lines := file.readlines(_BLOCK_CHARACTERS):
                 if columns := self._split(lines, width):
@@ -223,7 +228,8 @@ class _Text:
 
     def _split(self, lines: list[str], width: int) -> list[list[str]] | None:
         """Returns the columns of lines without quotes or faults. It takes half the time of csv."""
-        separator, text = self.separator, "".join(lines)
+        separator = self.separator
+        text = "".join(lines)
         if '"' in text or separator[0] == " " or max(map(len, lines)) > CELL_CHARACTERS_MAX:
             return None
         if may_be_wrapped(text) or set(map(str.count, lines, repeat(separator))) != {width - 1}:
@@ -272,7 +278,8 @@ class _Text:
             yield text
 
     def _damage(self, error: csv.Error, line: int) -> LedgerError:
-        code, cause = Code.FILE_UNREADABLE, f"a quote is misplaced ({error})"
+        code = Code.FILE_UNREADABLE
+        cause = f"a quote is misplaced ({error})"
         if "field limit" in str(error):
             code = Code.FILE_TOO_LARGE
             cause = (
@@ -284,7 +291,7 @@ class _Text:
         return LedgerError(code, f"{self.name}, line {line}: {cause}")
 
     def _block(self, rows: list[Row], heading: Heading, *, is_cut: bool) -> Block:
-        block = heading.block(each for each in rows if any(map(str.strip, each[1])))
+        block = heading.block(row for row in rows if any(map(str.strip, row[1])))
         check_width(self.name, max((len(cells) for _, cells in block.misfits), default=0))
         line, cells = rows[-1]
         if (

@@ -94,7 +94,8 @@ def _marked(start: bytes) -> str | None:
 def _unmarked(start: bytes) -> str:
     """In UTF-16, digits and separators have one zero byte, always on the same side."""
     pairs = [(bool(a), bool(b)) for a, b in zip(start[::2], start[1::2], strict=False) if a or b]
-    little, big = pairs.count((True, False)), pairs.count((False, True))
+    little = pairs.count((True, False))
+    big = pairs.count((False, True))
     if 3 * abs(little - big) > len(pairs):
         return "utf-16-le" if little > big else "utf-16-be"
     return "utf-8"
@@ -111,7 +112,9 @@ def _known(given: str) -> str:
 
 def _first_fault(path: Path, name: str, encoding: str) -> int | None:
     """Returns the first line that is not in this encoding."""
-    decoder, line, open_length = codecs.getincrementaldecoder(encoding)(), 1, 0
+    decoder = codecs.getincrementaldecoder(encoding)()
+    line = 1
+    open_length = 0
     with path.open("rb") as file:
         while True:
             piece = file.read(_PIECE_BYTES)

@@ -76,7 +76,9 @@ def open_nem(
 
 class _File:
     def __init__(self, path: Path, name: str, encoding: str, mapping: TableMapping) -> None:
-        self._path, self._name, self._encoding = path, name, encoding
+        self._path = path
+        self._name = name
+        self._encoding = encoding
         self.is_end = mapping.intervals == "end"
         self._has_twins = folded(mapping.twin_column or "") == "nmi"
         self._has_qualities = bool(mapping.good or mapping.quality)
@@ -86,10 +88,10 @@ class _File:
     def notes(self) -> Iterator[str]:
         counts: Counter[str] = Counter()
         last = ""
-        for each in self._records():
-            if isinstance(each, _Readings):
-                counts.update(each.qualities)
-            last = "" if isinstance(each, _Readings) else each[0][1][0]
+        for record in self._records():
+            if isinstance(record, _Readings):
+                counts.update(record.qualities)
+            last = "" if isinstance(record, _Readings) else record[0][1][0]
         inexact = [f"{counts[it]:,} {word} ({it})" for it, word in _INEXACT.items() if counts[it]]
         if inexact and not self._has_qualities:
             sentence = f"readings that were not measured are taken too: {', '.join(inexact)}"
@@ -102,16 +104,18 @@ class _File:
         misfits: list[Row] = []
         remarks: list[tuple[Row, str]] = []
         width = len(self.header)
-        for each in self._records():
-            if isinstance(each, _Readings):
-                rows += self._rows(each)
-            elif each[1]:
-                remarks.append((each[0], "records without readings"))
+        for record in self._records():
+            if isinstance(record, _Readings):
+                rows += self._rows(record)
+            elif record[1]:
+                remarks.append((record[0], "records without readings"))
             else:
-                misfits.append(each[0])
+                misfits.append(record[0])
             if (len(rows) + len(misfits) + len(remarks)) * width > BLOCK_CELLS:
                 yield Block.of(rows, width, misfits)._replace(remarks=remarks)
-                rows, misfits, remarks = [], [], []
+                rows = []
+                misfits = []
+                remarks = []
         yield Block.of(rows, width, misfits)._replace(remarks=remarks)
 
     def _rows(self, readings: _Readings) -> Iterator[Row]:
@@ -130,7 +134,7 @@ class _File:
         ):
             for line, text in enumerate(file, start=1):
                 # The format allows no comma within a field.
-                if any(cells := [it.strip(' "\t\n\x1a\ufeff') for it in text.split(",")]):
+                if any(cells := [part.strip(' "\t\n\x1a\ufeff') for part in text.split(",")]):
                     yield line, cells
 
     def _records(self) -> Iterator[_Readings | tuple[Row, bool]]:
@@ -162,14 +166,14 @@ class _File:
         if not _QUALITY.fullmatch(quality) or not re.fullmatch(r"\d{8}", day := cells[1]):
             return None
         date = f"{day[:4]}-{day[4:6]}-{day[6:]}"
-        times = [date + it for it in _clocks(channel.minutes)[self.is_end :][:count]]
+        times = [date + clock for clock in _clocks(channel.minutes)[self.is_end :][:count]]
         return _Readings(line, channel, times, cells[2 : 2 + count], [quality[0]] * count)
 
 
 @cache
 def _clocks(minutes: int) -> list[str]:
     starts = range(0, DAY_MINUTES + 1, minutes)
-    return [f"T{it // 60:02}:{it % 60:02}{_MARKET_TIME}" for it in starts]
+    return [f"T{start // 60:02}:{start % 60:02}{_MARKET_TIME}" for start in starts]
 
 
 def _channel(cells: list[str]) -> _Channel | None:
@@ -195,6 +199,6 @@ def _register(line: int, cells: list[str]) -> _Readings | None:
     if not cells[19:]:
         return None
     values, times, qualities = zip(cells[8:11], cells[13:16], strict=True)
-    spelled = [f"{it[:8]}T{it[8:]:0<6}{_MARKET_TIME}" for it in times]
+    spelled = [f"{time[:8]}T{time[8:]:0<6}{_MARKET_TIME}" for time in times]
     channel = _Channel(cells[1], cells[4], cells[19])
-    return _Readings(line, channel, spelled, values, [it[:1] for it in qualities])
+    return _Readings(line, channel, spelled, values, [quality[:1] for quality in qualities])

@@ -65,7 +65,7 @@ def open_text(path: Path, name: str, mapping: TableMapping) -> Table:
 def _open_mixed(path: Path, name: str, mapping: TableMapping) -> Table:
     scratch = Scratch(path, name)
     copy = scratch.add(
-        text_of(it, name, mapping.encoding, "")[0].encode() for it in pieces_of(path)
+        text_of(piece, name, mapping.encoding, "")[0].encode() for piece in pieces_of(path)
     )
     table = open_text(copy, name, replace(mapping, encoding="utf-8"))
     table.blocks = scratch.kept_for(table.blocks)
@@ -112,7 +112,8 @@ def _below_odd_titles(
         copy = scratch.add(chain(map(str.encode, head), lines[HEAD_ROWS:], rest))
     with suppress(LedgerError):  # the question about the encoding comes first
         table = open_delimited(copy, name, mapping)
-        names, block = "".join(chain(table.header, *table.units)), first_block(table)
+        names = "".join(chain(table.header, *table.units))
+        block = first_block(table)
         first = min([*block.lines[:1], *(line for line, _ in block.misfits)], default=0)
         if names and _UNKNOWN not in names and first > last:
             table.notes.append(f"line {last} is not UTF-8, but holds neither names nor data")

@@ -61,7 +61,7 @@ def unwrapped(cell: str) -> str:
     """Returns 0071 for ="0071" and '0071, and a number or time without invisible characters."""
     if not may_be_wrapped(cell) or cell.startswith(('"', '["', '{"')):  # JSON is exact
         return cell
-    text = _ESCAPE.sub(lambda it: chr(int(it[1], 16)), cell.replace("_x000D_\n", "\n"))
+    text = _ESCAPE.sub(lambda match: chr(int(match[1], 16)), cell.replace("_x000D_\n", "\n"))
     text = _without_formula(text.strip(_AROUND))
     if (visible := text.translate(_WITHOUT_INVISIBLE)).isascii():  # some scripts need them
         text = visible

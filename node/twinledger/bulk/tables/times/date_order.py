@@ -54,22 +54,22 @@ def find_order(
 ) -> tuple[str, str]:
     """Returns the order and its reason, given all lines and times. It may add a doubt."""
     by_text = _dates_in(blocks)
-    dates = [each for each in by_text.values() if each.days]
-    is_short = any(it.days and not re.search(r"\d{4}", text) for text, it in by_text.items())
-    fitting = [it for it in ORDERS if all(it in each.days for each in dates)]
-    if fitting and all(len({each.days[it] for it in fitting}) == 1 for each in dates):
+    dates = [date for date in by_text.values() if date.days]
+    is_short = any(date.days and not re.search(r"\d{4}", text) for text, date in by_text.items())
+    fitting = [order for order in ORDERS if all(order in date.days for date in dates)]
+    if fitting and all(len({date.days[it] for it in fitting}) == 1 for date in dates):
         return fitting[0], ""
     if proven := _by_steps(dates, fitting):
         return proven, "as the steps between the rows show"
     example = date_in(dates[0].text)
     if (stated := order_in(heading, example) or order_in(" ".join(titles), example)) in fitting:
         return stated or "", "as the file says"
-    days = {each // DAY_US for each in certain_days(titles)}
-    ends = [each for each in (dates[0], dates[-1]) if len({*each.days.values()}) == len(each.days)]
-    if len(titled := [it for it in fitting if any(each.days[it] in days for each in ends)]) == 1:
+    days = {day // DAY_US for day in certain_days(titles)}
+    ends = [date for date in (dates[0], dates[-1]) if len({*date.days.values()}) == len(date.days)]
+    if len(titled := [it for it in fitting if any(end.days[it] in days for end in ends)]) == 1:
         return titled[0], "as a date in the titles shows"
     if "dmy" in fitting and not _oppose_day_first(dates, fitting):
-        texts = [text for text, it in by_text.items() if it.days]
+        texts = [text for text, date in by_text.items() if date.days]
         has_dots = not is_short and all("." in it for it in texts)
         has_names = all(any(map(str.isalpha, it)) for it in texts)
         if has_names or (has_dots and not _HALF_DAY.search(dates[0].text)):
@@ -79,14 +79,14 @@ def find_order(
 
 def _oppose_day_first(dates: Sequence[_Date], fitting: Sequence[str]) -> bool:
     """Returns whether the dates lie closer in another order, and are not just monthly."""
-    days = {it: [each.days[it] for each in dates] for it in fitting}
+    days = {it: [date.days[it] for date in dates] for it in fitting}
     spans = {it: max(each) - min(each) for it, each in days.items()}
-    is_monthly = _are_firsts(days["dmy"]) and all(len(it.hours) <= 1 for it in dates)
+    is_monthly = _are_firsts(days["dmy"]) and all(len(date.hours) <= 1 for date in dates)
     return min(spans.values()) < spans["dmy"] and not is_monthly
 
 
 def _are_firsts(days: Iterable[int]) -> bool:
-    return {(WALL_EPOCH + it * DAY_US * MICROSECOND).day for it in days} == {1}
+    return {(WALL_EPOCH + day * DAY_US * MICROSECOND).day for day in days} == {1}
 
 
 def _dates_in(blocks: Iterable[tuple[Sequence[int], Sequence[str]]]) -> dict[str, _Date]:
@@ -137,21 +137,21 @@ def _by_steps(dates: Sequence[_Date], fitting: Sequence[str]) -> str | None:
         return None
     # Whole days may be a typical day of each month, or the first of each since January.
     if _runs_through_midnight(dates, steps[daily[0]]):
-        are_firsts = any(_are_firsts(each.days[it] for each in dates) for it in monthly)
-        are_whole = all(each.hours == dates[0].hours for each in dates)
-        has_new_year = any(_are_firsts([each.days[daily[0]]]) for each in dates)
+        are_firsts = any(_are_firsts(date.days[it] for date in dates) for it in monthly)
+        are_whole = all(date.hours == dates[0].hours for date in dates)
+        has_new_year = any(_are_firsts([date.days[daily[0]]]) for date in dates)
         is_open = len(dates) == YEAR_MONTHS or (are_firsts and are_whole and has_new_year)
         return None if monthly and is_open else daily[0]
     # Days in a row may be months or years in another order, unless they pass a month's end.
-    months = {(WALL_EPOCH + it.days[daily[0]] * DAY_US * MICROSECOND).month for it in dates}
+    months = {(WALL_EPOCH + date.days[daily[0]] * DAY_US * MICROSECOND).month for date in dates}
     is_continuous = max(map(abs, steps[daily[0]])) < _MONTH_DAYS.start
     return daily[0] if len(months) > 1 and is_continuous else None
 
 
 def _runs_through_midnight(dates: Sequence[_Date], steps: Sequence[int]) -> bool:
     for pair, step in zip(pairwise(dates), steps, strict=True):
-        if abs(step) == 1 and all(each.hours for each in pair):
-            before, after = (sorted(each.hours) for each in pair[::step])
+        if abs(step) == 1 and all(date.hours for date in pair):
+            before, after = (sorted(date.hours) for date in pair[::step])
             usual = max((b - a for it in (before, after) for a, b in pairwise(it)), default=1)
             if after[0] + 24 - before[-1] <= min(usual, 6):
                 return True
@@ -159,7 +159,7 @@ def _runs_through_midnight(dates: Sequence[_Date], steps: Sequence[int]) -> bool
 
 
 def _ask(dates: Sequence[_Date], fitting: list[str], doubts: Doubts, *, is_short: bool) -> str:
-    example = next((it for it in dates if len(set(it.days.values())) > 1), dates[0])
+    example = next((date for date in dates if len(set(date.days.values())) > 1), dates[0])
     problem = "has a year of two digits" if is_short else "may have the day or the month first"
     if not fitting:
         problem = "is among dates with the day first and others with the month first"
@@ -167,7 +167,7 @@ def _ask(dates: Sequence[_Date], fitting: list[str], doubts: Doubts, *, is_short
     is_american = bool(_HALF_DAY.search(example.text))
 
     def unlikelihood(order: str) -> tuple[int, bool, int, bool]:
-        days = [each.days[order] for each in dates if order in each.days] or [0]
+        days = [date.days[order] for date in dates if order in date.days] or [0]
         is_monthly = _are_firsts(days) and len(days) > 1 and len(example.hours) <= 1
         return -len(days), not is_monthly, max(days) - min(days), is_american and order != "mdy"
 

@@ -26,14 +26,14 @@ def with_dates(table: Table, first: Block, mapping: TableMapping) -> tuple[Table
     """Returns the table with a date in each row and its options, or else its arguments."""
     if len(first.lines) < _ROWS_MIN:  # rows that look like a footer come in a block of their own
         starts = islice(table.blocks(), 2)
-        head = [it.row(i) for it in starts for i in range(min(len(it.lines), HEAD_ROWS))]
+        head = [start.row(i) for start in starts for i in range(min(len(start.lines), HEAD_ROWS))]
         first = Block.of(head, len(table.header))
-    heads = [list(map(written, it[:HEAD_ROWS])) for it in first.columns[:_COLUMNS_EXAMINED]]
+    heads = [list(map(written, column[:HEAD_ROWS])) for column in first.columns[:_COLUMNS_EXAMINED]]
     for clock, cells in enumerate(heads):
         digits = 2 * sum(it in heading_of(table, clock).lower() for it in ("hh", "hhmm", "hhmmss"))
-        if not any(_clock_us(it, digits) is not None for it in cells[:10]):
+        if not any(_clock_us(cell, digits) is not None for cell in cells[:10]):
             continue
-        rows = [i for i, it in enumerate(cells) if _clock_us(it, digits) is not None]
+        rows = [i for i, cell in enumerate(cells) if _clock_us(cell, digits) is not None]
         days = [heads[clock - 1][i] for i in rows] if clock else [""]
         filled = list(filter(None, days))
         if _is_day(days[0]) and 3 * len(filled) <= 2 * len(days):
@@ -55,18 +55,23 @@ def _carried(table: Table, date: int, clock: int, digits: int) -> Table:
     has_sections = date == len(table.header)
 
     def blocks() -> Iterator[Block]:
-        day, previous_us = _section_date(table.titles[-1:] or [""]) * has_sections, 0
+        day = _section_date(table.titles[-1:] or [""]) * has_sections
+        previous_us = 0
         for block in table.blocks():
-            days, keep, remarks = [], [], list(block.remarks)
+            days = []
+            keep = []
+            remarks = list(block.remarks)
             breaks = sorted(_breaks(block, clock, digits, has_sections=has_sections), reverse=True)
             for line, row in zip(block.lines, zip(*block.columns, strict=True), strict=True):
                 while breaks and breaks[-1] < line:
-                    day, _ = "", breaks.pop()
+                    day = ""
+                    _ = breaks.pop()
                 if own := _section_date(row) if has_sections else written(row[date]):
                     day, previous_us = own, 0
                 if (clock_us := _clock_us(written(row[clock]), digits)) is not None:
                     # A clock that goes back further than in autumn is of an unknown day.
-                    day, previous_us = day * (clock_us >= previous_us - HOUR_US), clock_us
+                    day = day * (clock_us >= previous_us - HOUR_US)
+                    previous_us = clock_us
                 elif has_sections and not own and (written(row[clock]) or written(row[0])):
                     day = ""  # it may be the next date, in an unknown form
                 unknown = "?" * (has_sections and clock_us is None)  # or a date would pass as 00:00
@@ -94,7 +99,7 @@ def _breaks(block: Block, clock: int, digits: int, *, has_sections: bool) -> Ite
         if not has_clock or (not has_sections and written(cells[clock - 1])):
             yield line
     for (line, cells), _ in block.remarks:
-        if any(_MAY_NAME_DAY.search(written(it)) for it in cells[: clock + 1]):
+        if any(_MAY_NAME_DAY.search(written(cell)) for cell in cells[: clock + 1]):
             yield line
 
 

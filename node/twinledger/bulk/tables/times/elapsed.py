@@ -51,7 +51,8 @@ _Reader = Callable[[int, str], Time]
 
 def ask_for_start(table: Table, first: Block, index: int, doubts: Doubts) -> None:
     """Adds a doubt if the only column of times lacks the date."""
-    cells, header = _first_cells(first, index), heading_of(table, index)
+    cells = _first_cells(first, index)
+    header = heading_of(table, index)
     if not cells or looks_like_time(cells[0]):
         return
     formats: Sequence[str | None] = [None]
@@ -77,12 +78,12 @@ def ask_for_start(table: Table, first: Block, index: int, doubts: Doubts) -> Non
         topic="--time-format",
         line=first.lines[0],
         answers=[
-            each._replace(
-                label=each.label + (f" (read as {it})" if it else ""),
-                options={**each.options, "time_format": it},
+            answer._replace(
+                label=answer.label + (f" (read as {form})" if form else ""),
+                options={**answer.options, "time_format": form},
             )
-            for each in start_answers(table.titles, what, needs_clock=needs_clock)
-            for it in formats
+            for answer in start_answers(table.titles, what, needs_clock=needs_clock)
+            for form in formats
         ],
     )
 
@@ -101,11 +102,14 @@ def started(table: Table, mapping: TableMapping, doubts: Doubts) -> tuple[Table,
     if start.offset_us is None and zone:  # elapsed time ignores a change of the clocks
         offsets_us = Zone(zone).offsets(start.clock_us)
         if offsets_us[0] != offsets_us[1]:
-            choices = " or ".join(Time(start.clock_us, it).isoformat() for it in offsets_us)
+            choices = " or ".join(
+                Time(start.clock_us, offset_us).isoformat() for offset_us in offsets_us
+            )
             detail = f"the clocks of {zone} skip or repeat --start: write {choices}"
             raise LedgerError(Code.BAD_REQUEST, detail)
         origin = Time(start.clock_us, offsets_us[0])
-    first, header = first_block(table), list(table.header)
+    first = first_block(table)
+    header = list(table.header)
     if mapping.step:
         index, step_ns = len(header), _step_ns(mapping.step)
         header.append("")
@@ -147,7 +151,7 @@ def _time_column(table: Table, first: Block, mapping: TableMapping, doubts: Doub
     times = [table.index(time_option(table, it)[0], "--time") for it in mapping.time]
     times = times or take_times(table, Columns(table, first, mapping, doubts), mapping, doubts, "")
     doubts.stop_if_any()
-    cells = (NO_DATE.sub("", it) for it in _first_cells(first, times[0]))
+    cells = (NO_DATE.sub("", cell) for cell in _first_cells(first, times[0]))
     if len(times) > 1 or any(map(looks_like_time, cells)):
         detail = f"{table.name} has its own dates in {table.labels(times)}, so drop --start"
         raise LedgerError(Code.BAD_REQUEST, detail)
@@ -158,7 +162,9 @@ def _column_reader(
     table: Table, cells: Sequence[str], index: int, mapping: TableMapping, start: Time, origin: Time
 ) -> tuple[str, Callable[[], _Reader]]:
     """Returns a note on how a column is read, and what makes a reader for one pass."""
-    label, header, form = table.label(index), heading_of(table, index), mapping.time_format or ""
+    label = table.label(index)
+    header = heading_of(table, index)
+    form = mapping.time_format or ""
     if "%" in form:
         check_pattern(f"%Y {form}")
         return f"{label} begins on {mapping.start}", lambda: _wall_clock(start, form)
@@ -187,7 +193,8 @@ def _column_reader(
 def _wall_clock(start: Time, pattern: str) -> _Reader:
     """A time that falls back by half a day is the next day's; likewise a date without a year."""
     has_dates = bool(re.search("%[dj]", pattern))
-    year, day = (WALL_EPOCH + start.clock_us * MICROSECOND).year, start.clock_us // DAY_US
+    year = (WALL_EPOCH + start.clock_us * MICROSECOND).year
+    day = start.clock_us // DAY_US
     turns, previous_us = 0, None
 
     def after_turns(cell: str) -> Time:
@@ -199,7 +206,8 @@ def _wall_clock(start: Time, pattern: str) -> _Reader:
 
     def read(_: int, cell: str) -> Time:
         nonlocal turns, previous_us
-        time, half_us = after_turns(cell), DAY_US * (365 if has_dates else 1) // 2
+        time = after_turns(cell)
+        half_us = DAY_US * (365 if has_dates else 1) // 2
         step_us = 0 if previous_us is None else time.clock_us - previous_us
         if step_us <= -half_us:
             turns += 1

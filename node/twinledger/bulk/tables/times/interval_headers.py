@@ -100,8 +100,8 @@ def unnamed_runs(numeric: Sequence[int]) -> list[Run]:
     """Returns the run that some columns of numbers may be, in a table without a header."""
     stretches = groupby(enumerate(numeric), lambda it: it[1] - it[0])
     labels = ({i: [str(n)] for n, (_, i) in enumerate(it, start=1)} for _, it in stretches)
-    runs = filter(None, (_numbered_run("", each) for each in labels))
-    return [it._replace(is_sure=False) for it in runs if it.span is Span.INTERVALS]
+    runs = filter(None, (_numbered_run("", label) for label in labels))
+    return [run._replace(is_sure=False) for run in runs if run.span is Span.INTERVALS]
 
 
 def _quantity(name: str) -> str:
@@ -129,10 +129,12 @@ def _clock_run(name: str, labels: Mapping[int, Sequence[str]]) -> Run | None:
     if len(steps) > 1 or (step := steps.pop()) * len(set(starts)) != DAY_MINUTES:
         return run
     if starts[0] == step:
-        earlier = [it - step for it in starts]
+        earlier = [start - step for start in starts]
         return run._replace(span=Span.INTERVALS, starts=earlier, ends=starts, is_end=True)
     return (
-        run if starts[0] else run._replace(span=Span.INTERVALS, ends=[it + step for it in starts])
+        run
+        if starts[0]
+        else run._replace(span=Span.INTERVALS, ends=[start + step for start in starts])
     )
 
 
@@ -153,7 +155,8 @@ def _loose_run(name: str, labels: Mapping[int, Sequence[str]]) -> Run | None:
 
 
 def _numbered_run(name: str, labels: Mapping[int, Sequence[str]]) -> Run | None:
-    numbers, count = [int(it[0]) for it in labels.values()], len(labels)
+    numbers = [int(it[0]) for it in labels.values()]
+    count = len(labels)
     first = min(numbers)
     if first > 1 or sorted(numbers) != list(range(first, first + count)):
         return None

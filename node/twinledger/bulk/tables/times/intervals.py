@@ -95,7 +95,7 @@ class LongTable(Table):
             remarks=table.remarks,
             heading_remarks=table.heading_remarks,
             notes=[*table.notes, *notes],
-            units=[[" ".join(heading_of(table, it) for it in times)]],
+            units=[[" ".join(heading_of(table, time) for time in times)]],
             titles=table.titles,
             group_units=dict.fromkeys(
                 range(len(header)), OR.join(sorted({*table.group_units.values()}))
@@ -122,15 +122,15 @@ def unfolded(table: Table, mapping: TableMapping, doubts: Doubts) -> tuple[Table
     if mapping.intervals == "none" or isinstance(table, LongTable):
         return table, mapping
     runs = [] if mapping.column or mapping.value_column else _runs(table)
-    likely = [each for each in runs if mapping.intervals or _may_unfold(table, mapping, each)]
+    likely = [run for run in runs if mapping.intervals or _may_unfold(table, mapping, run)]
     if likely:
-        model = max(likely, key=lambda it: (it.is_sure, len(it.columns)))
+        model = max(likely, key=lambda run: (run.is_sure, len(run.columns)))
         rows = _Rows(table, mapping, doubts, model)
         if rows.take_dates():
             if rows.are_series():
                 table.notes += {rows.note_on_series()}.difference(table.notes)
                 return table, mapping
-            return rows.unfold([it for it in runs if it.starts == model.starts])
+            return rows.unfold([run for run in runs if run.starts == model.starts])
         if model.span is Span.INTERVALS and ":" in table.header[model.columns[0]]:
             doubts.add(
                 f"the columns {table.labels(model.columns)} are intervals of a day, but no column"
@@ -153,7 +153,7 @@ def _may_unfold(table: Table, mapping: TableMapping, run: Run) -> bool:
     if table.has_typed_columns and (not run.is_sure or table.header[run.columns[0]].isdigit()):
         return False
     options = (*mapping.ignore, *mapping.text, *mapping.number, *mapping.unit, *mapping.rename)
-    named = (table.find(column_in(table, it)[0]) for it in options)
+    named = (table.find(column_in(table, option)[0]) for option in options)
     return run.is_sure or (run.is_plausible and set(run.columns).isdisjoint(named))
 
 
@@ -168,7 +168,10 @@ class _Rows:
     """Finds out what stands beside the intervals, and unfolds the rows."""
 
     def __init__(self, table: Table, mapping: TableMapping, doubts: Doubts, model: Run) -> None:
-        self._table, self._mapping, self._doubts, self._model = table, mapping, doubts, model
+        self._table = table
+        self._mapping = mapping
+        self._doubts = doubts
+        self._model = model
         self._first = first_block(table)
         own = tuple(it for it in mapping.ignore if it != _QUALITY)
         self._columns = Columns(table, self._first, replace(mapping, ignore=own, rename=()), doubts)
@@ -185,7 +188,9 @@ class _Rows:
 
     def take_dates(self) -> bool:
         """Takes the columns of each row's date. Returns whether they leave room for the headers."""
-        table, columns, span = self._table, self._columns, self._model.span
+        table = self._table
+        columns = self._columns
+        span = self._model.span
         for index in self._model.columns:
             columns.free.pop(index, None)
         finder = TimeFinder(table, columns, self._mapping)
@@ -215,7 +220,9 @@ class _Rows:
 
     def unfold(self, runs: Sequence[Run]) -> tuple[Table, TableMapping]:
         """Returns the long table with its options."""
-        table, mapping, columns = self._table, self._mapping, self._columns
+        table = self._table
+        mapping = self._mapping
+        columns = self._columns
         self._ask_if_unsure()
         twin = columns.take_optional(mapping.twin_column, "--twin-column")
         twin = columns.take_usual("twin", "twin id") if twin is None else twin
@@ -238,7 +245,7 @@ class _Rows:
             long: list[list[Any]] = [[] for _ in header]
             rows = zip(*block.columns, strict=True)
             for line, day, row in zip(block.lines, self._dates(block), rows, strict=True):
-                names = tuple(f"{name} " for it in keys if (name := name_in(row[it])))
+                names = tuple(f"{name} " for key in keys if (name := name_in(row[key])))
                 for (run, qualities), unit in zip(values, stated, strict=True):
                     cells = [row[it] for it in run.columns]
                     times = self._times_of(day, cells)
@@ -249,7 +256,7 @@ class _Rows:
                     series = affixes.noted_in(long_table.affixes, bare or "value")
                     more = [times, [series] * count, cells[:count]]
                     more += [[row[units[0]] if units and not unit else unit] * count]
-                    more += [[row[it] for it in qualities[:count]]] * has_qualities
+                    more += [[row[quality] for quality in qualities[:count]]] * has_qualities
                     more += [] if twin is None else [[row[twin]] * count]
                     lines += [line] * count
                     for column, added in zip(long, more, strict=True):
@@ -280,14 +287,15 @@ class _Rows:
 
     def are_series(self) -> bool:
         """Returns whether columns such as P1 to P24 lose nothing as series: a row for each date."""
-        columns, header = self._columns, self._table.header[self._model.columns[0]]
+        columns = self._columns
+        header = self._table.header[self._model.columns[0]]
         if self._is_sure() or len(self._times) != 1 or not _SERIES_NAME.match(header):
             return False
         twin = self._table.find(self._mapping.twin_column or "twin")
         keys = [*self._times, *([] if twin is None else [twin])]
         rows = list(zip(*map(columns.cells, keys), strict=False))
         others = columns.free.keys() - columns.typed() - {twin}
-        return len({*rows}) == len(rows) and not any(self._has_words([it]) for it in others)
+        return len({*rows}) == len(rows) and not any(self._has_words([other]) for other in others)
 
     def note_on_series(self) -> str:
         """Returns the note that names the other reading."""
@@ -323,38 +331,42 @@ class _Rows:
 
     def _take_values(self, runs: Sequence[Run]) -> list[tuple[Run, Sequence[int]]]:
         """Returns each run of values with the columns of its qualities, if it has any."""
-        table, columns, given = self._table, self._columns, self._mapping.quality
+        table = self._table
+        columns = self._columns
+        given = self._mapping.quality
         flags = [it for it in runs if _STATUS.search(words(it.name)) or self._has_words(it.columns)]
         values = [it for it in runs if it not in flags] or [self._model]
-        for index in (it for run in values for it in run.columns):
+        for index in (column for run in values for column in run.columns):
             columns.free.pop(index, None)
-        if any(it in columns.ignored for run in values for it in run.columns):
+        if any(column in columns.ignored for run in values for column in run.columns):
             detail = f"--ignore cannot leave out one of {self._range()}, which are one series"
             raise LedgerError(Code.BAD_REQUEST, f"{table.name}: {detail}")
-        between = [[it + 1 for it in run.columns] for run in values]
+        between = [[column + 1 for column in run.columns] for run in values]
         of_row = [it for it in columns.free if _STATUS.search(words(table.header[it]))]
-        choices: list[Sequence[int]] = [it.columns for it in flags if it not in values]
+        choices: list[Sequence[int]] = [flag.columns for flag in flags if flag not in values]
         choices = choices or [it for it in between if columns.free.keys() >= set(it)]
         if given and given != _QUALITY:
             of_row = [table.index(given, "--quality")]
-            choices = [it for it in choices if of_row[0] in it]
+            choices = [choice for choice in choices if of_row[0] in choice]
         choices = choices or [[it] * len(self._model.columns) for it in of_row]
         choices = [
-            it for it in choices if _QUALITY not in self._mapping.ignore and self._is_filled(it)
+            choice
+            for choice in choices
+            if _QUALITY not in self._mapping.ignore and self._is_filled(choice)
         ]
         if len(choices) != len(values):
             choices = (choices[:1] or [()]) * len(values)
-        for index in (it for each in choices for it in each):
+        for index in (it for choice in choices for it in choice):
             columns.free.pop(index, None)
         return list(zip(values, choices, strict=True))
 
     def _has_words(self, indexes: Sequence[int]) -> bool:
-        cells = [it for index in indexes for it in self._columns.cells(index)[:20]]
-        return bool(cells) and all(kind_of(it) is Kind.WORD for it in set(cells))
+        cells = [cell for index in indexes for cell in self._columns.cells(index)[:20]]
+        return bool(cells) and all(kind_of(cell) is Kind.WORD for cell in set(cells))
 
     def _is_filled(self, indexes: Sequence[int]) -> bool:
-        columns = (block.columns[it] for block in self._table.blocks() for it in set(indexes))
-        return any(any(map(written, each)) for each in columns)
+        columns = (block.columns[index] for block in self._table.blocks() for index in set(indexes))
+        return any(any(map(written, column)) for column in columns)
 
     def _take_keys(self, twin: int | None, units: Sequence[int]) -> list[int]:
         """Returns the columns that name a row's series: by their headers, or as dates repeat."""
@@ -371,8 +383,8 @@ class _Rows:
             and not any(map(SUMMARY.match, header.split()))
             and not (names_time(header) or part_named(header) not in ("", "zone"))
             and not any(
-                looks_like_time(it) or re.fullmatch(r"-?\d*[.,]\d+", it)
-                for it in columns.cells(index)
+                looks_like_time(cell) or re.fullmatch(r"-?\d*[.,]\d+", cell)
+                for cell in columns.cells(index)
             )
         ][: 2 * _ANSWERS_MAX]
         used = [*keys, *others, *([] if twin is None else [twin])]
@@ -396,14 +408,14 @@ class _Rows:
             return is_number or headers[index] in ("id", "uuid", "guid", "row", "index", "")
 
         others = [
-            it
-            for it in others
-            if len(set(cells[it])) < len(days) or not is_row_id(it) or len(set(days)) == 1
+            other
+            for other in others
+            if len(set(cells[other])) < len(days) or not is_row_id(other) or len(set(days)) == 1
         ]
         others.sort(key=is_row_id)
         while others and count(best := max(others, key=count)) > count():
             keys.append(best)
-        varying = [it for it in others if count(it, per_day=False) > count(per_day=False)]
+        varying = [other for other in others if count(other, per_day=False) > count(per_day=False)]
         if varying and not keys and twin is None and varying != units:
             self._ask_for_key(varying)
         for index in keys:
@@ -418,8 +430,8 @@ class _Rows:
             "series_column twin_column ignore",
             answers=[
                 *(
-                    FileAnswer(f"{it} names it", {"series_column": it})
-                    for it in names[:_ANSWERS_MAX]
+                    FileAnswer(f"{name} names it", {"series_column": name})
+                    for name in names[:_ANSWERS_MAX]
                 ),
                 FileAnswer("all rows are of one meter", {"ignore": names}),
             ],
@@ -430,7 +442,8 @@ class _Rows:
 
     def _padded(self, block: Block) -> Block:
         """Takes in the rows that end after 23 or 24 hours, where the header has room for more."""
-        columns, width = self._model.columns, len(self._table.header)
+        columns = self._model.columns
+        width = len(self._table.header)
         if not (block.misfits and self._step and columns[0] + len(columns) == width):
             return block
         widths = {min(width, columns[0] + it * 60 // self._step) for it in (23, 24)}
@@ -438,7 +451,7 @@ class _Rows:
         rows += [
             (at, [*it, *[""] * width][:width]) for at, it in block.misfits if len(it) in widths
         ]
-        misfits = [it for it in block.misfits if len(it[1]) not in widths]
+        misfits = [misfit for misfit in block.misfits if len(misfit[1]) not in widths]
         return Block.of(sorted(rows), width, misfits)._replace(remarks=block.remarks)
 
     def _times_of(self, day: str, cells: Sequence[Any]) -> list[str]:
@@ -451,7 +464,7 @@ class _Rows:
         if model.span in (Span.DAYS, Span.MONTHS):
             return self._dates_of(day, cells)
         if self._step:
-            filled = [written(it).lower() not in self._gaps for it in cells]
+            filled = [written(cell).lower() not in self._gaps for cell in cells]
             hours, rest = divmod(sum(filled) * self._step, 60)
             if hours in (23, 25) and not rest:
                 minutes = ((it - 1 + self._is_end) * self._step for it in accumulate(filled))
@@ -467,10 +480,10 @@ class _Rows:
         if self._model.span is Span.MONTHS:
             return [f"{start[0]:04}-{it:02}-01" for it in self._model.starts]
         count = calendar.monthrange(*start)[1]
-        spare = {written(it).lower() for it in cells[count:]} - self._gaps
+        spare = {written(cell).lower() for cell in cells[count:]} - self._gaps
         is_padding = all(re.fullmatch(r"[0.,]+|-?99[9.,0]*", it) for it in spare)
         days = self._model.starts[: count if is_padding else None]
-        return [f"{start[0]:04}-{start[1]:02}-{it:02}" for it in days]
+        return [f"{start[0]:04}-{start[1]:02}-{day:02}" for day in days]
 
 
 def _clock(minute: int) -> str:

@@ -46,7 +46,7 @@ class LocalClocks:
         doubts: Doubts,
     ) -> None:
         self._doubts = doubts
-        headings = [heading_of(table, each) for each in columns]
+        headings = [heading_of(table, column) for column in columns]
         self._stated = stated = stated_zone(headings, table.titles)
         self.is_given = bool(mapping.zone)
         self.is_of_profile = bool(mapping.profile_zone) and not (self.is_given or stated)
@@ -118,7 +118,7 @@ class LocalClocks:
         noon_us = day * DAY_US + DAY_US // 2
         if self.zone.abbreviation(noon_us) == name:
             offsets = [self.zone.offsets(noon_us)[0]]
-        offsets = [it for it in offsets if it in self.zone.seasons(noon_us)] or offsets
+        offsets = [offset for offset in offsets if offset in self.zone.seasons(noon_us)] or offsets
         names = list(map(offset_name, offsets))
         if len(names) > 1:
             self._doubts.add(
@@ -133,7 +133,8 @@ class LocalClocks:
 
 def _has_local_column(table: Table, first: Block, columns: Sequence[int]) -> bool:
     for index, cells in enumerate(first.columns if first.lines else ()):
-        cell, header = written(cells[0]), heading_of(table, index)
+        cell = written(cells[0])
+        header = heading_of(table, index)
         is_time = looks_like_time(cell) and (clock_in(cell) or len(columns) > 1)
         is_number = names_time(header) and date_format(header, [cell])
         if (is_time or is_number) and index not in columns and not is_utc(header):

@@ -32,7 +32,7 @@ def stem(header: str) -> str:
 
 def have_alike_headers(table: Table, indexes: Iterable[int]) -> bool:
     """Returns whether some columns have headers, all with one stem."""
-    stems = {stem(table.header[it]) for it in indexes}
+    stems = {stem(table.header[index]) for index in indexes}
     return len(stems) == 1 and all(stems)
 
 
@@ -43,10 +43,11 @@ def side_of_values(
 
     Measured numbers decide if they can, since a note or a row's number may stand at either end.
     """
-    starts, values = [it[0] for it in times], {*among}.difference(*times)
-    named = (it for it in values if not _NUMBERING.fullmatch(words(table.header[it])))
+    starts = [time[0] for time in times]
+    values = {*among}.difference(*times)
+    named = (value for value in values if not _NUMBERING.fullmatch(words(table.header[value])))
     for indexes in (columns.mostly(numeral_of, named), filter(columns.cells, values), values):
-        sections = {bisect(starts, it) for it in indexes}
+        sections = {bisect(starts, index) for index in indexes}
         if sections == {*range(len(starts))}:
             return "before"
         if sections >= {*range(1, len(starts) + 1)}:
@@ -58,7 +59,7 @@ def own_answer(
     table: Table, times: list[list[int]], side: str, unused: Collection[int] = ()
 ) -> FileAnswer:
     """Returns the answer that imports all tables at once, each with its own times."""
-    options = {"time": [f"{table.reference(it[0])}=own" for it in times]}
+    options = {"time": [f"{table.reference(time[0])}=own" for time in times]}
     if unused:
         options["ignore"] = [*map(table.reference, sorted(unused))]
     return FileAnswer(f"each has the times of the values {side} it", options)
@@ -66,7 +67,8 @@ def own_answer(
 
 def can_stack(table: Table, columns: Columns, times: list[list[int]]) -> bool:
     """Returns whether --time COL=own reads these times: whole or with a clock, and of one zone."""
-    zones = {stated_zone([heading_of(table, it) for it in each]) for each in times}
+    zones = {stated_zone([heading_of(table, it) for it in time]) for time in times}
     return len(zones) == 1 and all(
-        it[1:] in ([], [it[0] + 1]) and columns.mostly(is_clock, it) == it[1:] for it in times
+        time[1:] in ([], [time[0] + 1]) and columns.mostly(is_clock, time) == time[1:]
+        for time in times
     )

@@ -114,11 +114,15 @@ class TimeReader:
         `first` is the table's first block, and `values` are its columns of values.
         With `is_one_series`, long numbers are microseconds.
         """
-        self._table, self._columns, self._doubts, self._keys_of = table, columns, doubts, keys_of
+        self._table = table
+        self._columns = columns
+        self._doubts = doubts
+        self._keys_of = keys_of
         if mapping.time_format not in (None, "excel", *ORDERS, *UNITS_NS):
             check_pattern(mapping.time_format or "")
         self._parts = parts = TimeParts(table, first, columns, mapping, doubts)
-        self._format, self._values = parts.format, list(values)
+        self._format = parts.format
+        self._values = list(values)
         self._order = self._format if self._format in ORDERS else None
         self._order_reason = ""
         if len(columns) == 1 and not (self._format or parts.has_numbers or is_one_series):
@@ -129,7 +133,8 @@ class TimeReader:
         self._passes: dict[Hashable, int] | None = None
         self._open_causes: dict[Hashable, str] = {}
         self._pairs_cause = ""
-        self._is_started, self._setback = bool(mapping.start), ""
+        self._is_started = bool(mapping.start)
+        self._setback = ""
         self._midnight_ends_day = parts.is_marked("end")
         is_open = parts.clock_columns and not (parts.is_marked("start") or parts.is_marked("end"))
         self._midnights = Midnights(parts, doubts) if is_open else None
@@ -171,12 +176,12 @@ class TimeReader:
             return all(not it or (i in dates and looks_like_time(it)) for i, it in cells_at)
         cells = self._readings(block, index)
         zeros = "0.," if cause is BEYOND_DAY else ""
-        return all(each.strip(zeros) in GAPS_AMONG_NUMBERS for each in cells)
+        return all(cell.strip(zeros) in GAPS_AMONG_NUMBERS for cell in cells)
 
     def _readings(self, block: Block, index: int) -> list[str]:
         """Returns a row's values, without its end and the names that its neighbours have too."""
         near = slice(max(0, index - _NEIGHBOURS), index + _NEIGHBOURS)
-        cells = {it: written(block.columns[it][index]).lower() for it in self._values}
+        cells = {value: written(block.columns[value][index]).lower() for value in self._values}
         names = {
             column
             for column, cell in cells.items()
@@ -273,12 +278,14 @@ class TimeReader:
         skipped: dict[int, int],
         first_us: int,
     ) -> None:
-        near = {it for it in clocks_us if it and abs(it - first_us) <= HOUR_US}
+        near = {
+            clock_us for clock_us in clocks_us if clock_us and abs(clock_us - first_us) <= HOUR_US
+        }
         before_us, after_us = self._zone.offsets(first_us - 1)
         is_alone = len(near & skipped.keys()) == 1
         if is_alone and before_us == after_us and any(0 < first_us - it < HOUR_US for it in near):
             # The last interval of winter ends at the very moment of the change.
-            for index in [it for it in times.faults if clocks_us[it] == first_us]:
+            for index in [fault for fault in times.faults if clocks_us[fault] == first_us]:
                 times.times_us[index] = first_us - before_us
                 del times.faults[index]
         elif not is_alone or min(near) < first_us < max(near):
@@ -322,7 +329,8 @@ class TimeReader:
                 has_asked = True
             except (ValueError, ArithmeticError) as error:
                 causes[text] = next(
-                    (it for it in (EARLY_TIME, BEYOND_DAY) if it in error.args), NO_TIME
+                    (finding for finding in (EARLY_TIME, BEYOND_DAY) if finding in error.args),
+                    NO_TIME,
                 )
             else:
                 if self._midnight_ends_day and not time.clock_us % DAY_US and "24:00" not in text:
@@ -370,8 +378,8 @@ class TimeReader:
             return parse_date_and_clock(text, self._order)
         except UnknownOrderError:
             table = self._table
-            headings = " ".join(heading_of(table, each) for each in self._columns)
-            blocks = ((each.lines, self._parts.texts(each)) for each in table.blocks())
+            headings = " ".join(heading_of(table, column) for column in self._columns)
+            blocks = ((block.lines, self._parts.texts(block)) for block in table.blocks())
             self._order, self._order_reason = find_order(
                 blocks, headings, table.titles, self._doubts
             )
@@ -423,14 +431,19 @@ class TimeReader:
 
     def _pass_of(self, line: int, key: Hashable) -> int | None:
         if self._passes is None:
-            hours, firsts = RepeatedHours(self._table.name), list[Hashable]()
+            hours = RepeatedHours(self._table.name)
+            firsts = list[Hashable]()
             for block in self._table.blocks():
                 texts = self._parts.texts(block)
                 _, local, _ = self._parsed(texts, block.lines)
-                rows = block.only(keep) if not all(keep := [it in local for it in texts]) else block
+                rows = (
+                    block.only(keep)
+                    if not all(keep := [text in local for text in texts])
+                    else block
+                )
                 changing = self._place(local, {}).values()
                 repeated = {it for it in changing if sub(*self._zone.offsets(it)) > 0}
-                clocks_us = [local[each] for each in texts if each in local]
+                clocks_us = [local[text] for text in texts if text in local]
                 hours.add(self._keys_of(rows), rows.lines, clocks_us, repeated)
                 firsts += self._ending_earlier(rows, clocks_us, repeated) if repeated else ()
             self._passes = hours.passes()

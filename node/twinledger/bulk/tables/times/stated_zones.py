@@ -10,8 +10,8 @@ from twinledger.core.ledger.patterns import lazy_pattern
 ABBREVIATIONS: Final = {
     name: offsets.split("/")
     for name, _, offsets in (
-        each.partition("=")
-        for each in (  # noqa: SIM905
+        word.partition("=")
+        for word in (  # noqa: SIM905
             "WET=+00 WEST=+01 BST=+01 CET=+01 MEZ=+01 CEST=+02 MESZ=+02 EET=+02 EEST=+03 MSK=+03"
             " TRT=+03 WAT=+01 SAST=+02 EAT=+03 PKT=+05 IST=+05:30/+01/+02 IDT=+03 ICT=+07 WIB=+07"
             " SGT=+08 HKT=+08 JST=+09 KST=+09 AWST=+08 ACST=+09:30 ACDT=+10:30 AEST=+10 AEDT=+11"
@@ -70,7 +70,9 @@ def stated_zone(headers: Sequence[str], titles: Sequence[str] = ()) -> Statement
         if statement := _statement(_STATEMENT.search(header[:200].translate(_SIGNS)), "the header"):
             return statement
     statements = set()
-    for match in filter(None, (_IN_TITLE.search(each[:1000].translate(_SIGNS)) for each in titles)):
+    for match in filter(
+        None, (_IN_TITLE.search(title[:1000].translate(_SIGNS)) for title in titles)
+    ):
         text = re.sub(r"^(?=[+-]\d)", "UTC", match[1]).lstrip("(")
         if statement := _statement(zone := _STATEMENT.match(text), "a title"):
             # "(UTC-05:00) Eastern Time" and a site's offset may leave out summer time.

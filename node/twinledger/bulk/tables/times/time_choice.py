@@ -27,7 +27,7 @@ def take_times(
         finder.ask_for_times(doubts, advice)
         return []
     if len(choices) > 1:
-        indexes = dict.fromkeys(it for each in choices for it in each)
+        indexes = dict.fromkeys(it for choice in choices for it in choice)
         fullest = sorted(choices, key=lambda it: -len(columns.cells(it[0])))[:_ANSWERS_MAX]
         side = side_of_values(table, columns, choices, columns.free)
         answers = [_answer(table, columns, it, choices, side) for it in fullest]
@@ -58,8 +58,10 @@ def take_times(
 
 def _ask_about_seconds(table: Table, time: int, count: int, doubts: Doubts) -> None:
     """Before its minutes repeated, a growing file may have been recorded at the spelled times."""
-    coarse, fine = table.label(time), table.label(count)
-    spelled, counted = [table.reference(time)], [table.reference(count)]
+    coarse = table.label(time)
+    fine = table.label(count)
+    spelled = [table.reference(time)]
+    counted = [table.reference(count)]
     doubts.add(
         f"the minutes in {coarse} repeat, and {fine} has the seconds: add --time COL for one of"
         " them, the same as for any rows that are already recorded",
@@ -77,7 +79,7 @@ def _answer(
     """Of tables side by side that have alike headers for their times, it takes only one."""
     options = {"time": list(map(table.reference, times))}
     label = f"it is in {'column ' * options['time'][0].isdigit()}{listed(map(table.label, times))}"
-    lasts = sorted({it[-1] for it in choices})
+    lasts = sorted({choice[-1] for choice in choices})
     is_alike = have_alike_headers(table, lasts)
     is_alike |= _stand_apart(columns, choices) and not can_stack(table, columns, choices)
     if (
@@ -87,18 +89,20 @@ def _answer(
         and all(it + 1 in columns.free and it + 1 not in lasts for it in lasts)
     ):
         end = min(
-            (it for each in choices for it in each if it > times[-1]), default=len(table.header)
+            (it for choice in choices for it in choice if it > times[-1]), default=len(table.header)
         )
         if values := [it for it in columns.free if times[-1] < it < end]:
             label = f"only {table.labels(values)}, at the times in column {times[-1] + 1}"
             options["column"] = list(map(table.reference, values))
     elif _stand_apart(columns, choices):
         label += ", for all values"
-        options["ignore"] = [table.reference(i) for it in choices if it != times for i in it]
+        options["ignore"] = [
+            table.reference(i) for choice in choices if choice != times for i in choice
+        ]
     return FileAnswer(label, options)
 
 
 def _stand_apart(columns: Columns, choices: list[list[int]]) -> bool:
     """Returns whether other columns follow each of several whole times."""
-    ends = [*(it[0] for it in choices[1:]), max(columns.free) + 1]
-    return all(it[-1] + 1 < end for it, end in zip(choices, ends, strict=True))
+    ends = [*(choice[0] for choice in choices[1:]), max(columns.free) + 1]
+    return all(choice[-1] + 1 < end for choice, end in zip(choices, ends, strict=True))

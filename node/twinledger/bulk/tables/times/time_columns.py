@@ -110,7 +110,9 @@ class TimeFinder:
     """
 
     def __init__(self, table: Table, columns: Columns, mapping: TableMapping) -> None:
-        self._table, self._columns, self._mapping = table, columns, mapping
+        self._table = table
+        self._columns = columns
+        self._mapping = mapping
         self._free = free = list(columns.free)
         self._parts = parts_named(table, free)
         self._parts |= {it: "" for it in free if self._parts[it] and self._holds_values(it)}
@@ -119,11 +121,11 @@ class TimeFinder:
         dates = columns.mostly(looks_like_time, free)
         self.clocks = columns.mostly(is_clock, free)
         if set(dates) <= set(self.clocks):  # times of 1 January 1970
-            self.clocks = [it for it in self.clocks if it not in dates]
+            self.clocks = [clock for clock in self.clocks if clock not in dates]
         hourly = [it for it in free if it in self._timely or self._says(_HOUR_WORDS, it)]
         hourly = [it for it in hourly if it not in dates[:1] and not self._says(DATE_WORDS, it)]
         self.clocks += columns.mostly(rare_clock, hourly)
-        self._dates = [it for it in dates if it not in self.clocks]
+        self._dates = [date for date in dates if date not in self.clocks]
         self._formats: dict[int, str] = {}
         self.spare: set[int] = set()
         self.reason = ""
@@ -133,7 +135,7 @@ class TimeFinder:
         choices = self._dated() or self._from_calendar() or self._undated()
         if len(choices) == 1:
             times = choices[0] = choices[0] + self._additions(choices[0])
-            return [*([*times, it] for it in self._other_offsets(times)), times]
+            return [*([*times, offset] for offset in self._other_offsets(times)), times]
         return choices
 
     def dates(self) -> list[int]:
@@ -147,16 +149,21 @@ class TimeFinder:
 
     def has_clock(self, date: list[int]) -> bool:
         """Returns whether a column gives the rows of one date different times."""
-        clocks = [it for it in self._clocks_for(date) if len(set(self._columns.cells(it))) > 1]
+        clocks = [
+            clock for clock in self._clocks_for(date) if len(set(self._columns.cells(clock))) > 1
+        ]
         return bool(clocks) and self._repeats(date)
 
     def is_day(self, times: Sequence[int]) -> bool:
         """Returns whether some columns give a date without a time of day."""
-        cells, form = self._columns.cells(times[0]), self._formats.get(times[0])
+        cells = self._columns.cells(times[0])
+        form = self._formats.get(times[0])
         if len(times) > 1 or self._parts.get(times[0]) == "year":
-            return all(self._parts.get(it) in ("year", "month", "day", "doy") for it in times)
+            return all(self._parts.get(time) in ("year", "month", "day", "doy") for time in times)
         if times[0] in self._dates:
-            return not any(clock_in(MIDNIGHT.sub("", it)) for it in cells if looks_like_time(it))
+            return not any(
+                clock_in(MIDNIGHT.sub("", cell)) for cell in cells if looks_like_time(cell)
+            )
         form = form or self._mapping.time_format or ""
         if form == "excel":
             return all(map(str.isdigit, cells))
@@ -237,29 +244,34 @@ class TimeFinder:
         ):
             return []
         cells = filter(OFFSET_HOURS.fullmatch, self._columns.cells(zones[0]))
-        zone, firsts = self._mapping.zone, self._first_times(times[0])
+        zone = self._mapping.zone
+        firsts = self._first_times(times[0])
         known = Zone(zone).seasons(firsts[0]) if zone and firsts else []
-        return [] if all(int(float(it) * HOUR_US) in known for it in cells) else zones
+        return [] if all(int(float(cell) * HOUR_US) in known for cell in cells) else zones
 
     def _dated(self) -> list[list[int]]:
         """Returns the choices among the columns that hold whole dates."""
         dates = self._dates
-        if not any(it in self._timely or len(set(self._columns.cells(it))) > 1 for it in dates):
+        if not any(
+            date in self._timely or len(set(self._columns.cells(date))) > 1 for date in dates
+        ):
             dates = self._numbered_dates(self._timely) or dates
-        elif not self.clocks and all(self.is_day([it]) and self._repeats([it]) for it in dates):
-            finer = [it for it in self._numbered_dates(self._timely) if not self.is_day([it])]
+        elif not self.clocks and all(
+            self.is_day([date]) and self._repeats([date]) for date in dates
+        ):
+            finer = [date for date in self._numbered_dates(self._timely) if not self.is_day([date])]
             if finer and self._seldom_repeats(dates[0]):
                 return [[it] for it in (*dates, *finer)]
             dates = finer or dates
         if not dates and not self._calendar():
             dates = self._numbered_dates(self._free[:1])
-        named = [it for it in dates if it in self._named]
-        full = [it for it in dates if not self.is_day([it])]
+        named = [date for date in dates if date in self._named]
+        full = [date for date in dates if not self.is_day([date])]
         days = [it for it in named or dates if it not in full]
         if len(named) == 1 and (not days or self._clocks_for(named) or not self._repeats(named)):
             dates = named
-        elif full and days and all(self._are_close(it, full[0], 1) for it in days):
-            self.spare.update(days, (it for it in self.clocks if it in self._timely))
+        elif full and days and all(self._are_close(day, full[0], 1) for day in days):
+            self.spare.update(days, (clock for clock in self.clocks if clock in self._timely))
             dates, self.reason = full, "which has the time of day"
         else:
             dates = named or dates
@@ -284,17 +296,22 @@ class TimeFinder:
             unit_ns = UNITS_NS.get(date_format("date", cells) or "")
             if unit_ns and not self._repeats([index]) and PLAIN_NUMBER.fullmatch(cells[0]):
                 time_us = int(number_in(cells[0]) * unit_ns) // 1000
-                gaps_us = (time_us - it for it in self._first_times(self._dates[0]))
-                if any(abs(it) < DAY_US and it % (HOUR_US // 4) < 60 * SECOND_US for it in gaps_us):
+                gaps_us = (time_us - time for time in self._first_times(self._dates[0]))
+                if any(
+                    abs(gap_us) < DAY_US and gap_us % (HOUR_US // 4) < 60 * SECOND_US
+                    for gap_us in gaps_us
+                ):
                     return [index]
         return []
 
     def _in_utc(self, pairs: list[list[int]]) -> list[list[int]]:
         """Narrows two dates with their clocks to those in UTC, if the others are the local ones."""
-        exact = [it for it in pairs if all(is_utc(heading_of(self._table, i)) for i in it)]
+        exact = [pair for pair in pairs if all(is_utc(heading_of(self._table, i)) for i in pair)]
         if len(exact) != 1 or pairs[2:]:
             return pairs
-        texts = (map(" ".join, zip(*map(self._columns.cells, it), strict=False)) for it in pairs)
+        texts = (
+            map(" ".join, zip(*map(self._columns.cells, pair), strict=False)) for pair in pairs
+        )
         rows = list(zip(*texts, strict=False))
         for order in ORDERS:
             with suppress(ValueError):
@@ -318,7 +335,8 @@ class TimeFinder:
         """Narrows several times to one: an interval's start, in UTC, or the first of equals."""
         if len(rivals) <= 1:
             return rivals
-        left, reasons = rivals, []
+        left = rivals
+        reasons = []
         ends = [it for it in left if self._says(END_WORDS, it) and not self._says(START_WORDS, it)]
         if 0 < len(ends) < len(left):
             left = [it for it in left if it not in ends]
@@ -349,7 +367,7 @@ class TimeFinder:
             are_last = left[1:] == self._free[1 - len(left) :] and left[1] - 1 not in ends
             if not (are_last and starts == left[:1] and ends == [left[0] + 1]):
                 return rivals
-            left, rivals = starts, [it for it in rivals if it not in left[1:]]
+            left, rivals = starts, [rival for rival in rivals if rival not in left[1:]]
         self.spare.update(rivals)
         self.reason = ", ".join(reasons)
         return left
@@ -375,7 +393,7 @@ class TimeFinder:
     def _seldom_repeats(self, date: int) -> bool:
         """Returns whether most dates have one row, so that the file may have begun as daily."""
         rows = [*Counter(self._columns.cells(date)).values()]  # the last day may be incomplete
-        return rows[:-1].count(1) > sum(it > 1 for it in rows)
+        return rows[:-1].count(1) > sum(row > 1 for row in rows)
 
     def _part(self, part: str) -> list[int]:
         """Returns the first column whose header names a part, if its cells fit."""
@@ -423,7 +441,7 @@ class TimeFinder:
             times = self._columns.mostly(digits.match, [0])
             cells = self._columns.cells(0)
             if not self._mapping.time_format and all(map(_SHORT_NUMBER.fullmatch, cells)):
-                numbers = [float(it.replace(",", ".")) for it in cells]
+                numbers = [float(cell.replace(",", ".")) for cell in cells]
                 times = times if numbers == sorted(numbers) else []  # else they are values
         if not times and not self._unnamed_parts():
             elapsed = [it for it in self._free[:1] if self._says(ELAPSED_WORDS, it)]
@@ -435,11 +453,11 @@ class TimeFinder:
             times = self._columns.mostly(
                 re.compile(r"\d").search, elapsed or self._timely or months
             )
-            times = [it for it in times if not it or self._says(DATE_WORDS, it)]
-        dates = [it for it in times if self._says(DATE_WORDS, it)]
+            times = [time for time in times if not time or self._says(DATE_WORDS, time)]
+        dates = [time for time in times if self._says(DATE_WORDS, time)]
         if len(dates) == 1 and (len(times) > 1 or self.is_day(dates)):
             return self._with_clocks(dates)
-        return [[it] for it in times]
+        return [[time] for time in times]
 
     def _counts_up(self, index: int) -> bool:
         return self._rises([], index) and not self._repeats([index])
@@ -449,7 +467,7 @@ class TimeFinder:
         clocks = self._clocks_for(date)
         midnight = MIDNIGHT.search("".join(self._columns.cells(date[0])[:1]))
         if midnight and midnight["utc"]:  # a whole time, unless the rows share it
-            is_time = [it for it in clocks if it in self._named or self._parts[it]]
+            is_time = [clock for clock in clocks if clock in self._named or self._parts[clock]]
             return [[*date, *is_time[:1]] if self._repeats(date) else date]
         if len(clocks) > 1 and self.spare.intersection(self._dates) and date[-1] + 1 in clocks:
             self.spare.update(clocks)  # each date has its own
@@ -467,7 +485,7 @@ class TimeFinder:
                 note = f"if {hour} is the time of day, add --time {day} --time {hour}"
                 self._columns.notes.append(advising(note, "time", weight=Weight.NOTE))
             return [date]
-        return [[*date, it] for it in clocks] or [date]
+        return [[*date, clock] for clock in clocks] or [date]
 
     def _may_be_values(self, date: list[int], index: int) -> bool:
         """Returns whether a column of hours could as well say how long something ran."""
@@ -480,7 +498,7 @@ class TimeFinder:
         if not self._repeats(date) or self._seldom_repeats(date[0]):
             return True
         cells = self._columns.cells(index)
-        hours = sorted({number_in(it) for it in cells if PLAIN_NUMBER.fullmatch(it)})
+        hours = sorted({number_in(cell) for cell in cells if PLAIN_NUMBER.fullmatch(cell)})
         is_even = len({b - a for a, b in pairwise(hours)}) <= 1
         return not is_even and words(self._table.header[index]) in ("he", "hr")
 
@@ -491,23 +509,33 @@ class TimeFinder:
         return [i for i, it in cells.items() if it and it <= WITHIN_HOUR and it not in lengths][:1]
 
     def _clocks_for(self, date: list[int]) -> list[int]:
-        clocks = [it for it in self.clocks if it not in date]
-        if named := [it for it in clocks if it in self._named]:
+        clocks = [clock for clock in self.clocks if clock not in date]
+        if named := [clock for clock in clocks if clock in self._named]:
             return named
         others = [it for it in self._free if it not in (*date, *self._dates, *self._formats)]
         repeats = self._repeats(date)
-        hours = [it for it in others if self._parts[it] == "hour"]
+        hours = [other for other in others if self._parts[other] == "hour"]
         # Beside one row for each day, "HR" is rather a humidity or a heart rate.
         hours = [
-            it for it in hours if self._fits(it, "hour") or (repeats and self._rises(date, it))
+            hour
+            for hour in hours
+            if self._fits(hour, "hour") or (repeats and self._rises(date, hour))
         ]
-        hours = [it for it in hours if repeats or it == date[-1] + 1]
-        periods = [it for it in others if self._parts[it] == "period" or it in self._timely]
-        periods += [it for it in others if self._says(_OF_DAY, it)]
+        hours = [hour for hour in hours if repeats or hour == date[-1] + 1]
         periods = [
-            it for it in periods if repeats and (self._rises(date, it) or self._is_period(it))
+            other for other in others if self._parts[other] == "period" or other in self._timely
         ]
-        named = [it for it in others if it in self._named and folded(self._table.header[it]) != "t"]
+        periods += [other for other in others if self._says(_OF_DAY, other)]
+        periods = [
+            period
+            for period in periods
+            if repeats and (self._rises(date, period) or self._is_period(period))
+        ]
+        named = [
+            other
+            for other in others
+            if other in self._named and folded(self._table.header[other]) != "t"
+        ]
         named = [it for it in named if self._columns.cells(it)]
         if (
             hours
@@ -527,10 +555,12 @@ class TimeFinder:
     def _rises(self, date: list[int], index: int) -> bool:
         """Returns whether a column's numbers go one way during each day."""
         rows = list(zip(*map(self._columns.cells, (index, *date)), strict=False))
-        if not nearly_all(PLAIN_NUMBER.fullmatch, [it[0] for it in rows]):
+        if not nearly_all(PLAIN_NUMBER.fullmatch, [row[0] for row in rows]):
             return False
         numbers = [
-            (float(it[0].replace(",", ".")), it[1:]) for it in rows if PLAIN_NUMBER.fullmatch(it[0])
+            (float(row[0].replace(",", ".")), row[1:])
+            for row in rows
+            if PLAIN_NUMBER.fullmatch(row[0])
         ]
         ups = [b > a for (a, day), (b, same) in pairwise(numbers) if day == same and a != b]
         return bool(ups) and 10 * max(sum(ups), len(ups) - sum(ups)) >= 9 * len(ups)
@@ -545,7 +575,8 @@ class TimeFinder:
 
     def _additions(self, times: list[int]) -> list[int]:
         """Returns the columns that refine a time of day: smaller parts, AM or PM, and a zone."""
-        last, more = times[-1], []
+        last = times[-1]
+        more = []
         if self._mapping.time_format not in (None, *ORDERS) or self.is_day(times):
             return []
         if len(times) > 1:
@@ -569,7 +600,8 @@ class TimeFinder:
 
     def _is_fraction(self, index: int) -> bool:
         """Returns whether a column has the parts of a second for the time before it."""
-        digits, cells = fraction_digits(self._table.header[index]), self._columns.cells(index)
+        digits = fraction_digits(self._table.header[index])
+        cells = self._columns.cells(index)
         return (
             nearly_all(lambda it: it.isdecimal() and len(it) <= digits, cells)
             and not self._holds_values(index)

@@ -64,12 +64,12 @@ def time_unit_in(header: str) -> str | None:
 
 def date_format(header: str, cells: Collection[str]) -> str | None:
     """Returns the value of --time-format for a column of numbers, if only one is plausible."""
-    cells = [f"{Decimal(it):f}" if _EXPONENT.fullmatch(it) else it for it in cells]
+    cells = [f"{Decimal(cell):f}" if _EXPONENT.fullmatch(cell) else cell for cell in cells]
     numbers = list(filter(PLAIN_NUMBER.fullmatch, cells))
     if 2 * len(numbers) <= len(cells):
         return None
     if stated := _STATED.search(header.lower().replace("_", " ")):
-        pattern = re.sub("|".join(_FIELDS), lambda it: _FIELDS[it[0]], stated[1])
+        pattern = re.sub("|".join(_FIELDS), lambda match: _FIELDS[match[0]], stated[1])
         if fits_pattern(pattern := pattern + "%H%M%S"[: len(stated[2] or "")], numbers):
             return pattern
     length = len(str(int(number_in(numbers[len(numbers) // 2]))))
@@ -81,7 +81,8 @@ def date_format(header: str, cells: Collection[str]) -> str | None:
         and fits_pattern(_COMPACT.get(length), numbers)
     ):
         # Read with a short year, 200501012330 and 200501020000 would be 01:23:30 and 02:00:00.
-        days, hours = {it[:8] for it in numbers}, {it[8:10] for it in numbers}
+        days = {number[:8] for number in numbers}
+        hours = {number[8:10] for number in numbers}
         is_clear = not has_rival or (len(days) > 1 and len(hours) >= _HOURS_MIN)
         if length == len("yyyymm"):
             is_clear = names_time(header) and (not has_rival or len(days) > YEAR_MONTHS)
@@ -93,7 +94,8 @@ def date_format(header: str, cells: Collection[str]) -> str | None:
 
 def likely_formats(number: str) -> dict[str, str]:
     """Returns the values of --time-format that can read a number, each with the time it gives."""
-    length, times = len(re.split("[.,]", number)[0]), {}
+    length = len(re.split("[.,]", number)[0])
+    times = {}
     others = {
         5: ["%d%m%y"],
         6: ["%d%m%y", "%m%d%y"],
@@ -115,7 +117,8 @@ def likely_formats(number: str) -> dict[str, str]:
 
 
 def _counted_format(header: str, numbers: list[str], length: int) -> str | None:
-    form, unit = _COUNTED.get(length), time_unit_in(header)
+    form = _COUNTED.get(length)
+    unit = time_unit_in(header)
     is_time = names_time(header) or (not header.strip() and _tick(numbers))
     if not form or not is_time or _OTHER_ORIGIN.search(words(header)):
         return None
@@ -152,18 +155,16 @@ def fits_pattern(pattern: str | None, numbers: Collection[str]) -> bool:
 def clock_meanings(header: str, numbers: Collection[str]) -> list[str]:
     """Returns what all the distinct numbers beside the dates may mean, the likeliest first."""
     values = set(map(number_in, numbers))
-    most, part, digits = (
-        max(values),
-        part_named(header),
-        max(len(re.split("[.,]", it)[0]) for it in numbers),
-    )
+    most = max(values)
+    part = part_named(header)
+    digits = max(len(re.split("[.,]", number)[0]) for number in numbers)
     unit = {"s": "second", "min": "minute", "h": "hour"}.get(time_unit_in(header) or "")
     if stated := re.search(r"\b(hh|hr|hour) ?(mm|mn|min|minute)( ?ss)?\b", words(header)):
         if all(map(str.isdigit, numbers)):
             return ["hhmmss" if stated[3] else "hhmm"]
     elif unit in ("second", "minute") and part != "period":
         return [unit]
-    if fractions := {each % 1 for each in values} - {Decimal(0)}:
+    if fractions := {value % 1 for value in values} - {Decimal(0)}:
         return _fraction_meanings(most, fractions, is_hour="hour" in (part, unit))
     is_dense = 2 * len(values) > most
     minutes = INTERVAL_MINUTES.get(int(most)) if is_dense and min(values) == 1 else None
@@ -184,7 +185,8 @@ def _fraction_meanings(most: Decimal, fractions: set[Decimal], *, is_hour: bool)
 
 def _whole_meanings(values: set[Decimal], digits: int, *, is_hour: bool) -> list[str]:
     is_padded = digits > len("hh")
-    most, padded = max(values), [f"{int(each):06}" for each in values]
+    most = max(values)
+    padded = [f"{int(value):06}" for value in values]
     if most <= 25 and not is_padded:  # noqa: PLR2004
         is_clear = is_hour or most in (0, 23, 24)
         return ["hour"] if is_clear else ["hour", "hhmm"]
@@ -213,6 +215,7 @@ def seconds_of(cell: str, meaning: str) -> Decimal:
         return number if meaning == "second" else number / 1000
     length = {"fraction": 86_400, "hour": 3600, "minute": 60}[meaning]
     # 0.167 hours were rounded from ten minutes.
-    seconds, precision = number * length, Decimal(length).scaleb(int(number.as_tuple().exponent))
+    seconds = number * length
+    precision = Decimal(length).scaleb(int(number.as_tuple().exponent))
     minute = round(seconds / 60) * 60
     return Decimal(minute if abs(seconds - minute) <= precision / 2 else round(seconds))

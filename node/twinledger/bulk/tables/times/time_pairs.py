@@ -23,7 +23,7 @@ def differ_by_steps(columns: Columns, one: int, other: int, step_us: int) -> boo
     for times in _first_pairs(columns, one, other):
         gaps = {a - b for a, b in times}
         is_steady = step_us == 1 or max(gaps) - min(gaps) in (0, HOUR_US)
-        if is_steady and all(abs(it) <= DAY_US and not it % step_us for it in gaps):
+        if is_steady and all(abs(gap) <= DAY_US and not gap % step_us for gap in gaps):
             return True
     return False
 
@@ -47,10 +47,13 @@ def stay_together(table: Table, indexes: Sequence[int]) -> bool:
         for index in indexes[1:]:
             for pair in zip(own, map(written, block.columns[index]), strict=True):
                 if index not in shifts_us and (gaps_us := [*_gaps_us(*pair)]):
-                    zones_us = (it for it in gaps_us if not it % (HOUR_US // 4))
-                    shifts_us[index] = {it + n * HOUR_US for it in zones_us for n in (-1, 0, 1)}
+                    zones_us = (gap_us for gap_us in gaps_us if not gap_us % (HOUR_US // 4))
+                    shifts_us[index] = {
+                        zone_us + n * HOUR_US for zone_us in zones_us for n in (-1, 0, 1)
+                    }
                 fits = (
-                    abs(it) <= _DRIFT_MAX_US or it in shifts_us[index] for it in _gaps_us(*pair)
+                    abs(gap_us) <= _DRIFT_MAX_US or gap_us in shifts_us[index]
+                    for gap_us in _gaps_us(*pair)
                 )
                 if pair[0] != pair[1] and not next(fits, True) and not any(fits):
                     return False

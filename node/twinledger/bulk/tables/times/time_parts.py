@@ -147,26 +147,32 @@ class TimeParts:
         mapping: TableMapping,
         doubts: Doubts,
     ) -> None:
-        self._table, self._columns, self._doubts = table, columns, doubts
-        self.format, self.remarks = mapping.time_format, list[str]()
+        self._table = table
+        self._columns = columns
+        self._doubts = doubts
+        self.format = mapping.time_format
+        self.remarks = list[str]()
         options = (time_option(table, each) for each in mapping.time)
         self._meanings = {
             table.index(it, "--time"): meaning.split(",") for it, meaning in options if meaning
         }
-        self.date_columns, self.clock_columns = list(columns[:1]), list(columns[1:])
+        self.date_columns = list(columns[:1])
+        self.clock_columns = list(columns[1:])
         self._parts: dict[int, str] = {}
         self._date_format: str | None = None
         self._odd_days: dict[str, list[int]] = {}
         self._step_minutes = 0
         self._has_ranges = False
         self._after_date = ""
-        self._zones = [it for it in columns[1:] if part_named(table.header[it]) == "zone"]
+        self._zones = [
+            column for column in columns[1:] if part_named(table.header[column]) == "zone"
+        ]
         self._has_only_zone = len(self._zones) == len(columns[1:]) == 1
         self._fraction: tuple[int, int] | None = None
         """The column with the parts of a second, and their number of digits."""
         cells = {
-            it: list(filter(None, map(written, first.columns[it][:_CELLS_EXAMINED])))
-            for it in columns
+            column: list(filter(None, map(written, first.columns[column][:_CELLS_EXAMINED])))
+            for column in columns
         }
         # A pattern is for all the columns together, or else for the date alone.
         self._is_verbatim = "%" in (self.format or "") and (
@@ -192,7 +198,7 @@ class TimeParts:
     def _option(self, changed: dict[int, list[str]]) -> list[str]:
         meanings = self._meanings | changed
         endings = {it: f"={','.join(each)}" for it, each in meanings.items()}
-        return [self._table.reference(it) + endings.get(it, "") for it in self._columns]
+        return [self._table.reference(column) + endings.get(column, "") for column in self._columns]
 
     def is_marked(self, meaning: str) -> bool:
         """Returns whether --time gives a column this meaning."""
@@ -213,7 +219,7 @@ class TimeParts:
             return list(map(_with_fraction, texts, block.columns[column], repeat(digits)))
         if self._after_date:
             return list(map(self._with_clock, texts))
-        return [RANGE_END.sub(r"\1", each[:200]) for each in texts] if self._has_ranges else texts
+        return [RANGE_END.sub(r"\1", text[:200]) for text in texts] if self._has_ranges else texts
 
     def dates(self, block: Block) -> list[str]:
         """Returns the date of each row."""
@@ -221,12 +227,11 @@ class TimeParts:
 
     def dates_and_clocks(self, block: Block) -> tuple[list[str], list[str]]:
         """Returns the date and the time of day of each row."""
-        dates, clocks = self.dates(block), _spelled(block, self.clock_columns, self._clock)
+        dates = self.dates(block)
+        clocks = _spelled(block, self.clock_columns, self._clock)
         for index, day in enumerate(dates if self._odd_days else ()):
-            numbers, cell = (
-                self._odd_days.get(day),
-                written(block.columns[self.clock_columns[0]][index]),
-            )
+            numbers = self._odd_days.get(day)
+            cell = written(block.columns[self.clock_columns[0]][index])
             if numbers and cell.isdecimal() and len(cell) <= len("300"):
                 is_end = self._parts[self.clock_columns[0]] == "hour"
                 minute = (numbers.index(int(cell)) + is_end) * self._step_minutes
@@ -251,7 +256,9 @@ class TimeParts:
         if years and (len(parts) > 1 or nearly_all(YEAR.fullmatch, cells[years[0]])):
             self._parts, self.date_columns, self.format = parts, list(parts), None
         else:
-            dated = (it for it in self._columns if any(map(looks_like_time, cells[it][:5])))
+            dated = (
+                column for column in self._columns if any(map(looks_like_time, cells[column][:5]))
+            )
             self.date_columns = [next(dated, self._columns[0])] if self.clock_columns else [*cells]
             (index,) = self.date_columns
             if self.format in (None, *ORDERS) and (
@@ -263,18 +270,23 @@ class TimeParts:
             if self.format == "excel" or "%" in (self.format or ""):
                 self._date_format = self.format
                 self.format = None if self.clock_columns else self.format
-        self.clock_columns = [it for it in self._columns if it not in self.date_columns]
+        self.clock_columns = [column for column in self._columns if column not in self.date_columns]
         self._parts |= {
-            it: given[it] for it in self.clock_columns if given.get(it) in _CLOCK_NUMBERS
+            column: given[column]
+            for column in self.clock_columns
+            if given.get(column) in _CLOCK_NUMBERS
         }
 
     def _examine_refinement(self, cells: dict[int, list[str]]) -> None:
         """Finds parts of a second beside a whole time, and intervals numbered in each hour."""
         named = parts_named(self._table, self.clock_columns)
         has_seconds = nearly_all(_SECONDS.search, cells[self._columns[0]])
-        headers = {it: self._table.header[it] for it in self.clock_columns} | self._parts
+        headers = {
+            column: self._table.header[column] for column in self.clock_columns
+        } | self._parts
         if has_seconds and len(headers) == 1 and (digits := fraction_digits(*headers.values())):
-            self._fraction, self._parts = (self.clock_columns.pop(), digits), {}
+            self._fraction = (self.clock_columns.pop(), digits)
+            self._parts = {}
             label = self._table.label(self._fraction[0])
             self.remarks.append(f"{label} has the {_FRACTIONS[digits]}")
         elif [*named.values()][:2] == ["hour", "period"]:
@@ -293,7 +305,8 @@ class TimeParts:
             pairs |= {
                 (int(a), int(b)) for a, b in cells if re.fullmatch(r"\d\d? \d{1,3}", f"{a} {b}")
             }
-        hours, count = {it for it, _ in pairs}, max((it for _, it in pairs), default=0)
+        hours = {it for it, _ in pairs}
+        count = max((it for _, it in pairs), default=0)
         if str(count) not in WITHIN_HOUR:  # they are numbered through the day
             self.clock_columns.remove(hour)
             return
@@ -308,10 +321,10 @@ class TimeParts:
         self._parts |= choices[0]
         answers = [
             FileAnswer(
-                f"intervals of {it[interval]}, and hours from {int(it[hour] != 'hour')}",
-                {"time": self._option({index: [part] for index, part in it.items()})},
+                f"intervals of {choice[interval]}, and hours from {int(choice[hour] != 'hour')}",
+                {"time": self._option({index: [part] for index, part in choice.items()})},
             )
-            for it in choices
+            for choice in choices
         ]
         if choices[1:]:
             self._doubts.add(
@@ -343,12 +356,12 @@ class TimeParts:
 
     def _examine_texts(self, cells: list[str]) -> None:
         if nearly_all(_NUMBER_AFTER_DATE.fullmatch, cells):
-            numbers = {it.split()[-1] for it in cells if _NUMBER_AFTER_DATE.fullmatch(it)}
+            numbers = {cell.split()[-1] for cell in cells if _NUMBER_AFTER_DATE.fullmatch(cell)}
             meaning, *others = clock_meanings("", numbers)
             if not others:
                 self._after_date = meaning
                 self.remarks.append(f"the dates are followed by {_CLOCK_NUMBERS[meaning]}")
-        elif _are_ranges([rare_clock(it) or it for it in cells]):
+        elif _are_ranges([rare_clock(cell) or cell for cell in cells]):
             self._has_ranges = True
             self.remarks.append("each sample stands at the start of its interval")
 
@@ -405,7 +418,9 @@ class TimeParts:
     def _date(self, cells: list[str]) -> str:
         try:
             if self.date_columns[0] in self._parts:
-                parts = {self._parts[it]: cells[i] for i, it in enumerate(self.date_columns)}
+                parts = {
+                    self._parts[column]: cells[i] for i, column in enumerate(self.date_columns)
+                }
                 return _calendar_date(parts, has_clock=bool(self.clock_columns))
             if self._date_format == "excel":
                 time = spreadsheet_time(number_in(cells[0]))
@@ -423,8 +438,8 @@ class TimeParts:
             return " ".join(cells) or "?"
         if self.clock_columns[-1] in self._zones and OFFSET_HOURS.fullmatch(cells[-1]):
             cells = [*cells[:-1], offset_name(int(float(cells[-1]) * HOUR_US))]
-        parts = [self._parts.get(each, "") for each in self.clock_columns]
-        texts = [NO_DATE.sub("", it) for it, part in zip(cells, parts, strict=True) if not part]
+        parts = [self._parts.get(column, "") for column in self.clock_columns]
+        texts = [NO_DATE.sub("", cell) for cell, part in zip(cells, parts, strict=True) if not part]
         try:
             addends = [seconds_of(*each) for each in zip(cells, parts, strict=True) if each[1]]
         except ValueError, ArithmeticError:
@@ -435,7 +450,7 @@ class TimeParts:
             is_valid = 0 <= seconds <= DAY_MINUTES * 60 - parts[0].endswith("min")
             if not is_valid and self._odd_days and parts[1:]:  # the 25th hour keeps its minutes
                 return f"{_clock_text(int(seconds))}?"
-            if not is_valid or any(each >= 3600 for each in addends[1:]):  # noqa: PLR2004
+            if not is_valid or any(addend >= 3600 for addend in addends[1:]):  # noqa: PLR2004
                 return f"{' '.join(cells)}?"
             whole = int(seconds)
             texts.insert(0, _clock_text(whole))
@@ -444,7 +459,7 @@ class TimeParts:
             texts[0] = rare_clock(texts[0]) or texts[0]
         if seconds:
             fraction = f"{seconds:.6f}"[1:] if seconds < 1 else "?"
-            texts[0] = re.sub(r"^[\d:]+", lambda it: it[0] + fraction, texts[0])
+            texts[0] = re.sub(r"^[\d:]+", lambda match: match[0] + fraction, texts[0])
         return " ".join(texts).strip() or "?"
 
 
@@ -463,23 +478,23 @@ def _spelled(block: Block, columns: Sequence[int], spell: Callable[[list[str]], 
     """Spells each row's cells in some columns, and equal ones only once."""
     if len(columns) == 1:
         rows = block.columns[columns[0]]
-        texts = {each: spell([written(each)]) for each in set(rows)}
+        texts = {row: spell([written(row)]) for row in set(rows)}
     else:
-        rows = list(zip(*(block.columns[each] for each in columns), strict=True))
-        texts = {each: spell(list(map(written, each))) for each in set(rows)}
+        rows = list(zip(*(block.columns[column] for column in columns), strict=True))
+        texts = {row: spell(list(map(written, row))) for row in set(rows)}
     return list(map(texts.__getitem__, rows))
 
 
 def _are_ranges(cells: Sequence[str]) -> bool:
     """Returns whether times are like 06:00-07:00, whose end could also be an offset."""
-    matches = [it for it in (RANGE_END.search(each[:200]) for each in cells) if it]
-    ends = {each[0].removeprefix(each[1]) for each in matches}
-    if not all(re.fullmatch(r" ?-(0?\d|1[0-2]):[03]0( ?[A-Z\[(].*)?", each) for each in ends):
+    matches = [match for match in (RANGE_END.search(cell[:200]) for cell in cells) if match]
+    ends = {match[0].removeprefix(match[1]) for match in matches}
+    if not all(re.fullmatch(r" ?-(0?\d|1[0-2]):[03]0( ?[A-Z\[(].*)?", end) for end in ends):
         return 2 * len(matches) > len(cells)
-    starts = {each.string[: each.end(1)][-5:].strip() for each in matches}
+    starts = {match.string[: match.end(1)][-5:].strip() for match in matches}
     return (
         len(ends) > 1
-        and sum(it.lstrip(" -") not in starts for it in ends) <= 1
+        and sum(end.lstrip(" -") not in starts for end in ends) <= 1
         and (len(ends) == len(starts))
     )
 

@@ -17,20 +17,21 @@ _CHARACTERS_MAX: Final = 300
 def certain_days(titles: Sequence[str]) -> set[int]:
     """Returns the midnight of each date that can be read in only one way."""
     dates = (it for title in titles for it in dates_within(title[:_CHARACTERS_MAX]))
-    readings = (_days(each, ("dmy", "mdy", "ymd")) for each in dates)
-    return {each[0] for each in readings if len(each) == 1}
+    readings = (_days(date, ("dmy", "mdy", "ymd")) for date in dates)
+    return {reading[0] for reading in readings if len(reading) == 1}
 
 
 def start_answers(
     titles: Sequence[str], what: str, *, needs_clock: bool = True
 ) -> list[FileAnswer]:
     """Returns the answers for --start: what the titles state, and a blank for `what`."""
-    titles = [each[:_CHARACTERS_MAX] for each in titles]
-    labels = {it: words(_LABEL.findall(it)[0]) for it in titles}
-    starts = [it for it in titles if START_WORDS.search(labels[it])]
-    plain = [it for it in titles if TIME_HEADER.fullmatch(labels[it]) or not labels[it]]
+    titles = [title[:_CHARACTERS_MAX] for title in titles]
+    labels = {title: words(_LABEL.findall(title)[0]) for title in titles}
+    starts = [title for title in titles if START_WORDS.search(labels[title])]
+    plain = [title for title in titles if TIME_HEADER.fullmatch(labels[title]) or not labels[title]]
     text = " ; ".join(starts if any(map(dates_within, starts)) else starts + plain)
-    match, order = CLOCK.search(text), order_in(" ".join(titles))
+    match = CLOCK.search(text)
+    order = order_in(" ".join(titles))
     clock = parse_clock(match[0].strip()) if match else None if needs_clock else Time(0)
     times = [
         Time(day_us + clock.clock_us, clock.offset_us).isoformat()

@@ -39,7 +39,9 @@ class Zone:
 
     def steady_offsets(self, clocks_us: Iterable[int]) -> dict[int, int | None]:
         """Returns the offset on each day of these times; None if the clocks change on it."""
-        return {day: self._steady_offset(day) for day in {each // DAY_US for each in clocks_us}}
+        return {
+            day: self._steady_offset(day) for day in {clock_us // DAY_US for clock_us in clocks_us}
+        }
 
     def seasons(self, clock_us: int) -> list[int]:
         """Returns the offsets of standard time and, if there is one, of summer time in a year."""

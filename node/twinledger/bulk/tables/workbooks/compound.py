@@ -31,11 +31,12 @@ class CompoundFile:
         while more < _SECTOR_MAX and len(parts) < needed:
             *further, more = struct.unpack_from(f"<{size // 4}I", sectors, more * size)
             parts += further
-        self._table = _numbers(b"".join(sectors[it * size :][:size] for it in parts[:needed]))
+        self._table = _numbers(b"".join(sectors[part * size :][:size] for part in parts[:needed]))
         entries = self._large(directory)
         *_, child, self._small_sectors, _ = _ENTRY.unpack_from(entries)
         self.streams: dict[str, tuple[int, int]] = {}
-        waiting, seen = [child], set()
+        waiting = [child]
+        seen = set()
         while waiting:
             if (index := waiting.pop()) < _SECTOR_MAX and index not in seen:
                 seen.add(index)
@@ -49,7 +50,8 @@ class CompoundFile:
         first, length = self.streams[name]
         if length >= _SMALL_STREAM_BYTES:
             return self._large(first)[:length]
-        sectors, table = self._large(self._small_sectors), _numbers(self._large(self._small_table))
+        sectors = self._large(self._small_sectors)
+        table = _numbers(self._large(self._small_table))
         return _chain(memoryview(sectors), _SMALL_SECTOR_BYTES, table, first)[:length]
 
     def _large(self, first: int) -> bytes:

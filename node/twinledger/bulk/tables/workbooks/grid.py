@@ -80,7 +80,7 @@ class Grids:
     def repeat(self, row: int, count: int) -> None:
         """Adds copies of a row below it."""
         if count and (cells := self.sheet.values.get(row)):
-            length = sum(len(each) for each in cells if isinstance(each, str))
+            length = sum(len(cell) for cell in cells if isinstance(cell, str))
             self._grow(row + count, 0, count * (len(cells) - cells.count("")), count * length)
             self.sheet.values.update(dict.fromkeys(range(row + 1, row + count + 1), cells))
 

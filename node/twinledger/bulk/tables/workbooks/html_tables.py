@@ -28,11 +28,12 @@ def read_html(path: Path, name: str, encoding: str | None) -> dict[str, Grid]:
     if path.stat().st_size > UNPACKED_BYTES_ALLOWED:
         detail = f"{name} has more than {UNPACKED_BYTES_ALLOWED >> 20} MiB, the limit of HTML"
         raise LedgerError(Code.FILE_TOO_LARGE, detail)
-    raw, tables = path.read_bytes(), _Tables(name)
+    raw = path.read_bytes()
+    tables = _Tables(name)
     declared = _CHARSET.search(raw, 0, 4096)
     page, is_assumed = text_of(raw, name, encoding, declared[1].decode() if declared else "")
-    for each in _borders(page, tables.grids):
-        tables.add(*each)
+    for border in _borders(page, tables.grids):
+        tables.add(*border)
     if tables.depth > 0 and tables.grids.sheet.cells:
         detail = f"{name} is an HTML page whose table never ends; it may be truncated"
         raise LedgerError(Code.FILE_UNREADABLE, detail)
@@ -49,7 +50,9 @@ def _borders(page: str, grids: Grids) -> Iterator[tuple[str, str, str]]:
         if tag in _BORDERS:
             text = re.sub(r"&#(?=\d{9})", "&amp;#", text)  # too long for a character
             yield border, attributes, " ".join(html.unescape(text).split())
-            border, attributes, text = tag, token["rest"].lower(), ""
+            border = tag
+            attributes = token["rest"].lower()
+            text = ""
         elif border in ("td", "th"):
             text = grids.checked(text + (token["text"] or " " * (tag in ("br", "p", "div"))))
     yield border, attributes, ""
@@ -69,9 +72,12 @@ class _Tables:
             self.depth += 1 if tag == "table" else -1
             if self.grids.sheet.cells or not self.grids.sheets:
                 self.grids.begin_sheet()
-            self._row, self._column, self._spans = 1, 0, {}
+            self._row = 1
+            self._column = 0
+            self._spans = {}
         elif tag in ("tr", "/tr") and self._column:
-            self._row, self._column = self._row + 1, 0
+            self._row = self._row + 1
+            self._column = 0
         elif tag in ("td", "th") and self.depth > 0:
             self._add_cell({key: int(it) for key, it in _SPAN.findall(attributes)}, text)
 
@@ -83,7 +89,8 @@ class _Tables:
             detail = f"{self.grids.name} has more than the limit of {CELLS_MAX:,} cells"
             raise LedgerError(Code.FILE_TOO_LARGE, detail)
         check_width(self.grids.name, self._column)
-        last_row, width = self._row + spans.get("row", 1) - 1, spans.get("col", 1)
+        last_row = self._row + spans.get("row", 1) - 1
+        width = spans.get("col", 1)
         self.grids.put(self._row, self._column, text)
         self.grids.merge(self._row, self._column, last_row)
         self._spans[self._column] = last_row, width

@@ -43,8 +43,8 @@ def is_code(number_format: str) -> bool:
 def code_text(digits: str, number_format: str) -> str:
     """Returns a whole number as a format of codes shows it."""
     parts = re.findall(rf"{_LITERAL}|.", number_format)
-    zeros = [index for index, each in enumerate(parts) if each == "0"]
-    parts = [each.removeprefix("\\") if each[0] != '"' else each[1:-1] for each in parts]
+    zeros = [index for index, part in enumerate(parts) if part == "0"]
+    parts = [part.removeprefix("\\") if part[0] != '"' else part[1:-1] for part in parts]
     digits = digits.zfill(len(zeros))
     surplus = len(digits) - len(zeros)
     for index, each in zip(zeros, (digits[: surplus + 1], *digits[surplus + 1 :]), strict=True):

@@ -79,7 +79,8 @@ class Workbook:
     """
 
     def __init__(self, path: Path, name: str, encoding: str | None = None) -> None:
-        self._name, self._xlsx = name, XlsxCells(path, name)
+        self._name = name
+        self._xlsx = XlsxCells(path, name)
         self.sheets = _sheets_of(path, name, encoding)
         self.filled = [each for each, part in self.sheets.items() if part.cells]
 
@@ -91,7 +92,9 @@ class Workbook:
     def chosen(self, wanted: str | None, candidates: list[str], *, offers_all: bool = False) -> str:
         """Returns the sheet that its user names, or else the only candidate."""
         if wanted is not None:
-            matches = [it for it in self.sheets if it == wanted or folded(it) == folded(wanted)]
+            matches = [
+                sheet for sheet in self.sheets if sheet == wanted or folded(sheet) == folded(wanted)
+            ]
             if not matches:
                 sheets = listed(map(argument, self.sheets))
                 detail = f"{self._name} has no sheet {quoted(wanted)}; it has {sheets}"
@@ -119,8 +122,12 @@ class Workbook:
     def with_data(self, mapping: TableMapping) -> list[str]:
         """Returns the sheets that hold data, and do not merely describe it."""
         sheets = [it for it in self.filled if holds_data((r for _, r in self.rows(it)), mapping)]
-        most = max((self.sheets[it].rows for it in sheets if not is_side_sheet(it)), default=0)
-        return [it for it in sheets if not is_side_sheet(it) or self.sheets[it].rows >= most]
+        most = max(
+            (self.sheets[sheet].rows for sheet in sheets if not is_side_sheet(sheet)), default=0
+        )
+        return [
+            sheet for sheet in sheets if not is_side_sheet(sheet) or self.sheets[sheet].rows >= most
+        ]
 
     def possible_registers(self, mapping: TableMapping) -> list[str]:
         """Returns the sheets that may prove to hold data once --id is given."""
@@ -133,7 +140,7 @@ class Workbook:
         is_held = part.values or not part.cells
         rows = sorted(part.values.items()) if is_held else self._xlsx.rows(sheet, part.rows)
         for number, cells in dropwhile(lambda row: row[0] < first_line, rows):
-            row = ([_plain(each) for each in cells] + [""] * part.columns)[: part.columns]
+            row = ([_plain(cell) for cell in cells] + [""] * part.columns)[: part.columns]
             for column, text in part.texts.get(number, {}).items():
                 row[column] = text
             if any(each.strip() if isinstance(each, str) else True for each in row):
@@ -187,7 +194,10 @@ def _table(book: Workbook, sheet: str, name: str, mapping: TableMapping) -> Tabl
 
     def rows(first_line: int) -> Iterator[tuple[int, list[Any]]]:
         for line, cells in book.rows(sheet, first_line):
-            yield line, [as_text[type(it)](it) if type(it) in as_text else it for it in cells]
+            yield (
+                line,
+                [as_text[type(cell)](cell) if type(cell) in as_text else cell for cell in cells],
+            )
 
     heading = find_heading(name, rows(0), mapping)
     width = len(heading.header)
@@ -208,7 +218,7 @@ def _table(book: Workbook, sheet: str, name: str, mapping: TableMapping) -> Tabl
         table.notes.append(f"sheets left out: {listed(map(argument, others))}")
     if any(row >= heading.first_line for row in part.merged):
         table.notes.append("a cell that is merged over several rows counts for each of them")
-    if columns := sorted(each for each in part.percentages if each < width):
+    if columns := sorted(percentage for percentage in part.percentages if percentage < width):
         table.notes.append(f"percentages are fractions, 85 % is 0.85: {table.labels(columns)}")
     return table
 

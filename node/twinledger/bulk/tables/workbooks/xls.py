@@ -62,7 +62,8 @@ def read_xls(path: Path, name: str, encoding: str | None) -> dict[str, Grid]:
         reader = _Reader(_stream(path.read_bytes(), name), name, encoding)
         sheets = reader.sheets().items()
         return {
-            key: replace(it, is_encoding_assumed=reader.is_encoding_assumed) for key, it in sheets
+            key: replace(grid, is_encoding_assumed=reader.is_encoding_assumed)
+            for key, grid in sheets
         }
     except ValueError, LookupError, struct.error:
         detail = f"{name} begins like an old xls spreadsheet, but is truncated or damaged"
@@ -92,7 +93,8 @@ def _records(stream: bytes) -> Iterator[tuple[int, int, list[bytes]]]:
     """Yields the offset and type of each record, and its content with the continuations."""
     offset = 0
     while offset + 4 <= len(stream):
-        start, kind = offset, struct.unpack_from("<H", stream, offset)[0]
+        start = offset
+        kind = struct.unpack_from("<H", stream, offset)[0]
         parts: list[bytes] = []
         while not parts or stream[offset : offset + 2] == bytes((_Record.CONTINUE, 0)):
             end = offset + 4 + struct.unpack_from("<H", stream, offset + 2)[0]
@@ -105,7 +107,9 @@ class _Texts:
     """Reads texts of Excel 97. In each continuation, a text says again how wide its letters are."""
 
     def __init__(self, parts: list[bytes], offset: int) -> None:
-        self._parts, self._index, self._offset = parts, 0, offset
+        self._parts = parts
+        self._index = 0
+        self._offset = offset
 
     def has_more(self) -> bool:
         while self._index < len(self._parts) and self._offset >= len(self._parts[self._index]):
@@ -131,7 +135,8 @@ class _Texts:
 
     def _number(self, size: int) -> int:
         self.has_more()
-        start, self._offset = self._offset, self._offset + size
+        start = self._offset
+        self._offset = self._offset + size
         return int.from_bytes(self._parts[self._index][start : self._offset], "little")
 
 
@@ -139,7 +144,9 @@ class _Reader:
     """Goes once through the records: those of the workbook, and then those of each sheet."""
 
     def __init__(self, stream: bytes, name: str, encoding: str | None) -> None:
-        self._stream, self._grids, self._encoding = stream, Grids(name), encoding
+        self._stream = stream
+        self._grids = Grids(name)
+        self._encoding = encoding
         self.is_encoding_assumed = False
         self._is_unicode = stream[4:6] == _EXCEL_97
         self._names: dict[int, str] = {}
@@ -187,7 +194,8 @@ class _Reader:
 
     def _add_cells(self, kind: int, parts: list[bytes]) -> bool:
         """Returns False if the record is not about cells."""
-        content, grids = parts[0], self._grids
+        content = parts[0]
+        grids = self._grids
         row, column, style = struct.unpack("<3H", content[:6].ljust(6))
         row += 1
         match kind:
@@ -223,7 +231,8 @@ class _Reader:
     def _text(self, parts: list[bytes], offset: int, length_bytes: int) -> str:
         if self._is_unicode:
             return _Texts(parts, offset).next(length_bytes)
-        content, start = b"".join(parts), offset + length_bytes
+        content = b"".join(parts)
+        start = offset + length_bytes
         raw = content[start : start + int.from_bytes(content[offset:start], "little")]
         if raw.isascii():
             return raw.decode()

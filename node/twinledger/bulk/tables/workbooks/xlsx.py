@@ -53,7 +53,8 @@ class _Scan:
         self.targets: dict[str, str] = {}
 
     def of(self, package: zipfile.ZipFile, member: zipfile.ZipInfo) -> Grid:
-        self._part, self._row = Grid(), 0
+        self._part = Grid()
+        self._row = 0
         parser = expat.ParserCreate()
         parser.buffer_text = True
         parser.StartElementHandler, parser.EndElementHandler = self._start, self._end
@@ -77,7 +78,9 @@ class _Scan:
     def _start(self, tag: str, attributes: dict[str, str]) -> None:
         match tag.rpartition(":")[2]:
             case "c":
-                self._type, self._text, self._has_formula = attributes.get("t", ""), "", False
+                self._type = attributes.get("t", "")
+                self._text = ""
+                self._has_formula = False
                 self._column += 1
                 self._style = attributes.get("s", "0")
                 if reference := attributes.get("r"):
@@ -87,7 +90,8 @@ class _Scan:
             case "f":
                 self._has_formula, self._text = True, ""
             case "row":
-                self._row, self._column = int(attributes.get("r", self._row + 1)), 0
+                self._row = int(attributes.get("r", self._row + 1))
+                self._column = 0
             case "sst" if int(attributes.get("uniqueCount", 0)) > CELLS_MAX:
                 raise self._too_large(f"declares more than the limit of {CELLS_MAX:,} texts")
             case "mergeCell":
@@ -120,7 +124,8 @@ class _Scan:
                 self._formats[format_id] = text
         elif element == "cellXfs":  # the styles before it are not those of cells
             self._styles, self._code_styles, self._percent_styles = 0, {}, set()
-            self._clock_styles, self._has_cell_styles = set(), True
+            self._clock_styles = set()
+            self._has_cell_styles = True
         elif self._styles < _STYLES_MAX:
             text = self._formats.get(format_id, "")
             if number_formats.is_code(text):
@@ -159,7 +164,8 @@ class _Scan:
         self._text = ""
 
     def _add_cell(self) -> None:
-        part, text = self._part, self._text.strip()
+        part = self._part
+        text = self._text.strip()
         if not text and self._type not in ("s", "str", "inlineStr"):
             return
         self._has_formula = False
@@ -225,7 +231,7 @@ def scanned_sheets(path: Path, name: str) -> dict[str, Grid]:
             part = scan.of(package, member)
             _check_size(name, part)
             # A chart sheet may have the file name of a worksheet, in another folder.
-            parts[base_name] = max(part, parts.get(base_name, part), key=lambda it: it.cells)
+            parts[base_name] = max(part, parts.get(base_name, part), key=lambda grid: grid.cells)
     return {it: parts.get(scan.targets.get(key, ""), Grid()) for it, key in scan.sheet_ids.items()}
 
 

@@ -98,12 +98,15 @@ class OpenDocument(_XmlSheets):
     def _start(self, element: str, attributes: dict[str, str]) -> None:
         match element:
             case "table-cell" | "covered-table-cell":
-                self._cell, self._text, self._has_paragraph = attributes, "", False
+                self._cell = attributes
+                self._text = ""
+                self._has_paragraph = False
             case "p":
                 self._is_in_text = self._has_paragraph = True
                 self._add_text("\n" if self._text else "")
             case "table-row":
-                self._row, self._column = self._row + 1, 0
+                self._row = self._row + 1
+                self._column = 0
                 self._copies = _count(attributes, "number-rows-repeated") - 1
             case "s":
                 self._add_text(" " * min(int(attributes.get("c", 1)), CELL_CHARACTERS_MAX + 1))
@@ -114,7 +117,9 @@ class OpenDocument(_XmlSheets):
                 self._row = 0
 
     def _end(self, element: str) -> None:
-        grids, row, column = self._grids, self._row, self._column
+        grids = self._grids
+        row = self._row
+        column = self._column
         match element:
             case "p":
                 self._is_in_text = False
@@ -174,7 +179,8 @@ class ExcelXml(_XmlSheets):
                 self._cell |= attributes
                 self._is_in_text = True
             case "Row":
-                self._row, self._column = _count(attributes, "Index", self._row + 1), 0
+                self._row = _count(attributes, "Index", self._row + 1)
+                self._column = 0
             case "Worksheet":
                 self._grids.begin_sheet(attributes.get("Name", ""))
                 self._row = 0
@@ -189,7 +195,10 @@ class ExcelXml(_XmlSheets):
         if element != "Cell":
             self._is_in_text &= element != "Data"
             return
-        grids, cell, row, column = self._grids, self._cell, self._row, self._column - 1
+        grids = self._grids
+        cell = self._cell
+        row = self._row
+        column = self._column - 1
         try:
             value = self._value(cell.get("Type"), self._text.strip())
         except ValueError:  # portals call any cell a number

@@ -64,7 +64,8 @@ def read_member(json: StrictJson, value: Any, where: str) -> Member:
     twice = doubled([admin.name for admin in admins])
     if twice is not None:
         raise json.refusal(f"the admin of {where} {excerpt(twice)} appears twice")
-    name, node = json.name(content["name"], f"{where}.name"), f"{where}.node"
+    name = json.name(content["name"], f"{where}.name")
+    node = f"{where}.node"
     parsed = _node(json, content["node"], node)
     if not names.is_node_of(parsed.node_id, name):
         raise json.refusal(f"{node}.id is not {name}-SUFFIX, the suffix without '-'")

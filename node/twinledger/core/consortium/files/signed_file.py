@@ -63,7 +63,7 @@ class SignedFile:
         body, empty, rest = raw.partition(b"\n\n")
         if not empty:
             return cls(raw, ())
-        lines = tuple(_line(each, code) for each in rest.splitlines(keepends=True))
+        lines = tuple(_line(line, code) for line in rest.splitlines(keepends=True))
         if not lines or lines != sorted_lines(lines):
             raise LedgerError(code, "its signatures are missing or not in the order of names")
         return cls(body + b"\n", lines)

@@ -111,7 +111,8 @@ class Plan:
 
         The witnesses before the change certify it; nodes that it removes are not counted.
         """
-        quorums, remaining = Quorums.of(self.before), {node.node_id for _, node in self.after.nodes}
+        quorums = Quorums.of(self.before)
+        remaining = {node.node_id for _, node in self.after.nodes}
         able = remaining.intersection(quorums.cosigning).intersection(answering)
         return len(able), quorums.certifying
 

@@ -113,7 +113,8 @@ class Proposal:
         ground = None
         if protocol and self.status is Status.OPEN and not self.stands_on(consortium, protocol):
             ground = plan_module.agreed_terms_hash(consortium, protocol)
-        text, change = self.status_text(ground, time_us), self.change
+        text = self.status_text(ground, time_us)
+        change = self.change
         is_late = isinstance(change, ChangeProtocol) and change.activation_height <= height + 1
         return HEIGHT_PASSED if is_late and text == Status.OPEN else text
 
@@ -150,7 +151,8 @@ class Proposal:
                 "decided_height": int(decided_height),
                 **added,
             } if status in set(Status):
-                reason, basis = added.get("reason", ""), added.get("basis", b"")
+                reason = added.get("reason", "")
+                basis = added.get("basis", b"")
                 if not isinstance(reason, str) or not isinstance(basis, bytes):
                     raise _damaged()
                 return cls(

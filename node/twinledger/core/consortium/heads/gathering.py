@@ -121,7 +121,11 @@ class Gathering:
 
     def named(self, name: str) -> tuple[Witness, ...]:
         """Returns the witnesses of this name in the current and later sets, one for each key."""
-        matches = [each.by_name[name] for _, each in self._sets if name in each.by_name]
+        matches = [
+            witness_set.by_name[name]
+            for _, witness_set in self._sets
+            if name in witness_set.by_name
+        ]
         return tuple({witness.public_key: witness for witness in matches}.values())
 
     def previous_key(self, name: str) -> bytes | None:
@@ -131,7 +135,7 @@ class Gathering:
 
     def name_of_node(self, node_id: str) -> str:
         """Returns the witness name under which a node signs; empty if it is not a witness."""
-        names = (name for _, each in self._sets for name in each.by_name)
+        names = (name for _, witness_set in self._sets for name in witness_set.by_name)
         return next((name for name in names if name.partition("/")[2] == node_id), "")
 
     def agreed_size(self) -> int:
@@ -246,7 +250,8 @@ class Gathering:
     def certified(self, claims: tuple[Claim, ...], valid: tuple[bool, ...]) -> Certificate | None:
         """Returns a certificate if enough checked claims are valid, and drops the invalid ones."""
         size = claims[0].signed.checkpoint.size
-        keys, good = self._eligible_keys(size), list[Claim]()
+        keys = self._eligible_keys(size)
+        good = list[Claim]()
         for claim, is_valid in zip(claims, valid, strict=True):
             if not is_valid:
                 self._claims.drop(claim)
@@ -317,7 +322,7 @@ class Gathering:
             return True
         if head[1] != self.certificate.checkpoint.root:
             return True
-        existing = {each.name: each for each in self.certificate.cosignatures}
+        existing = {cosignature.name: cosignature for cosignature in self.certificate.cosignatures}
         fresh = [
             claim
             for claim in counted

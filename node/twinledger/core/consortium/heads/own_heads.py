@@ -44,7 +44,8 @@ class OwnHeads:
 
 def _right_edge(history: HistoryReader, size: int) -> list[tuple[int, bytes]]:
     """Returns level and hash of the complete subtrees of a tree of this size, largest first."""
-    edge, start = [], 0
+    edge = []
+    start = 0
     for level in reversed(range(size.bit_length())):
         if size >> level & 1:
             edge.append((level, history.history_hash(SubtreeId(level, start >> level))))

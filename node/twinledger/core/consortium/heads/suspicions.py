@@ -82,9 +82,9 @@ class Suspicions:
     def follow(self, witnesses: WitnessSet) -> None:
         """Records which previous key each witness of the newest set answers for."""
         self._previous = {
-            each.public_key: each.answers_for
-            for each in witnesses.witnesses
-            if each.answers_for is not None
+            witness.public_key: witness.answers_for
+            for witness in witnesses.witnesses
+            if witness.answers_for is not None
         }
         self._successor = {previous: key for key, previous in self._previous.items()}
 
@@ -164,12 +164,12 @@ class Suspicions:
         return strayed and public_key not in self.evidence
 
     def _convict(self, public_key: bytes) -> Evidence | None:
-        for one, other in self._pairs(public_key):
-            first, second = one.signed.checkpoint, other.signed.checkpoint
+        for claim, other in self._pairs(public_key):
+            first, second = claim.signed.checkpoint, other.signed.checkpoint
             larger = max(first, second, key=lambda head: head.size)
             same_size = first.size == second.size
             if same_size or not self._own.differs(larger):
-                evidence = find_evidence(self._own.history, public_key, one, other)
+                evidence = find_evidence(self._own.history, public_key, claim, other)
                 if evidence is not None:
                     return self._record(evidence)
         return None
@@ -212,7 +212,9 @@ class Suspicions:
         if public_key not in self._foreign and len(self._foreign) >= MAX_SUSPECTS:
             return
         heads = self._foreign.setdefault(public_key, [])
-        if len(heads) < MAX_HEADS and all(each.checkpoint != head.checkpoint for each in heads):
+        if len(heads) < MAX_HEADS and all(
+            signed_head.checkpoint != head.checkpoint for signed_head in heads
+        ):
             heads.append(head)
 
     def _clear(self, question: Question) -> None:

@@ -212,7 +212,8 @@ def _decide(
     state: StateDraft, proposal: Proposal, consortium: Consortium, context: Context
 ) -> Status:
     """Counts the votes. A proposal that passes is planned on the current state and applied."""
-    percent, members = percent_of(consortium.rules, proposal.change), len(consortium.members)
+    percent = percent_of(consortium.rules, proposal.change)
+    members = len(consortium.members)
     against = len(proposal.votes) - proposal.approvals
     if passes(proposal.approvals, members, percent):
         _take_effect(state, _plan(state, proposal, context), context)
@@ -269,14 +270,15 @@ def _read_remove(message: governance_pb2.RemoveMember) -> RemoveMember:
 
 
 def _read_rules(message: governance_pb2.ChangeRules) -> ChangeRules:
-    rules, limits = _values(message.rules), _values(message.limits)
+    rules = _values(message.rules)
+    limits = _values(message.limits)
     if not rules and not limits:
         raise _bad_proposal("it changes no rule and no limit")
     return ChangeRules(rules, limits)
 
 
 def _values(messages: Iterable[governance_pb2.RuleValue]) -> tuple[tuple[str, int], ...]:
-    values = tuple([(each.name, each.value) for each in messages])
+    values = tuple([(message.name, message.value) for message in messages])
     if any(one >= other for (one, _), (other, _) in pairwise(values)):
         raise _bad_proposal("the names of rules or limits are not strictly ascending")
     return values
@@ -290,10 +292,10 @@ def read_grant(message: governance_pb2.GrantNamespaces) -> GrantNamespaces:
     """Makes the checks of a grant that need no state, or raises BAD_PROPOSAL or BAD_MEMBER."""
     if not 1 <= len(message.namespaces) <= GRANTS_MAX:
         raise _bad_proposal(f"it names 1 to {GRANTS_MAX} namespaces")
-    for each in message.namespaces:
-        if not is_namespace(each):
+    for namespace in message.namespaces:
+        if not is_namespace(namespace):
             form = "the start of a model's id, without a version, such as dtmi:com:example"
-            raise _bad_proposal(f"{excerpt(each)} is not a namespace: {form}")
+            raise _bad_proposal(f"{excerpt(namespace)} is not a namespace: {form}")
     if any(one >= other for one, other in pairwise(message.namespaces)):
         raise _bad_proposal("the namespaces are not strictly ascending")
     member = message.member and names.member(message.member)

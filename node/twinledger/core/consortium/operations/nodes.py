@@ -151,7 +151,8 @@ def _read_replace_node(
 ) -> ReplaceNode | BringNode:
     if not message.node_id:
         return BringNode(read_join_file(message.join_file))
-    node_id, join_file = _node_id(message.node_id), read_join_file(message.join_file)
+    node_id = _node_id(message.node_id)
+    join_file = read_join_file(message.join_file)
     return ReplaceNode(node_id, join_file, read_endorsement(message))
 
 
@@ -258,7 +259,8 @@ def _succeed(
     """Returns the node with its witness key as successor of the previous one, if that cosigned."""
     if not previous.cosigns:
         return after
-    name, keys = witness_name(member.name, after.node_id), (previous.witness_key, after.witness_key)
+    name = witness_name(member.name, after.node_id)
+    keys = (previous.witness_key, after.witness_key)
     store_witness_endorsement(state, member, keys, name, endorsement, origin)
     return replace(
         after, previous_key=previous.witness_key, previous_disqualified=previous.disqualified
@@ -278,7 +280,7 @@ def _node_of(consortium: Consortium, node_id: NodeId) -> tuple[Member, Node]:
 
 
 def _certificates(previous: Node, operation: UpdateNode) -> tuple[NodeCertificate, ...]:
-    certificates = {each.der: each for each in previous.certificates}
+    certificates = {certificate.der: certificate for certificate in previous.certificates}
     if operation.add_certificate is not None:
         added = NodeCertificate(*operation.add_certificate)
         certificates[added.der] = added

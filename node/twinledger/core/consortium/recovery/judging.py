@@ -35,7 +35,8 @@ def judge(recovery: RecoveryFile, consortium: Consortium, chain_id: bytes) -> Co
             QUORUM_IMPOSSIBLE for the new nodes.
     """
     after = judge_content(recovery, consortium, chain_id)
-    signed, needed = len(signers(recovery, consortium)), witness_set(consortium).quorum
+    signed = len(signers(recovery, consortium))
+    needed = witness_set(consortium).quorum
     if signed < needed:
         raise LedgerError(Code.RECOVERY_QUORUM, f"signed by {signed} of the {needed} needed")
     if signed > needed:
@@ -54,8 +55,8 @@ def judge_content(recovery: RecoveryFile, consortium: Consortium, chain_id: byte
     if recovery.epoch != consortium.epoch + 1:
         detail = f"it opens epoch {recovery.epoch}, but the current epoch is {consortium.epoch}"
         raise LedgerError(Code.RECOVERY_INVALID, detail)
-    for each in recovery.statements:
-        each.check(consortium.member(each.statement.member))
+    for statement in recovery.statements:
+        statement.check(consortium.member(statement.statement.member))
     after = _new_consortium(recovery, consortium)
     signers(recovery, consortium)
     return after
@@ -68,7 +69,8 @@ def signers(recovery: RecoveryFile, consortium: Consortium) -> frozenset[MemberN
         LedgerError: RECOVERY_SIGNER if a signer is not an admin of a witness's member, or two
             admins of one member signed; RECOVERY_INVALID for an invalid signature.
     """
-    witnesses, members = {each.member for each in witness_set(consortium).witnesses}, set()
+    witnesses = {witness.member for witness in witness_set(consortium).witnesses}
+    members = set()
     for line in recovery.signatures:
         member = MemberName(line.name.partition("/")[0])
         public_key = _admin_keys(consortium, member).get(IdentityName(line.name))
@@ -93,7 +95,7 @@ def missing(recovery: RecoveryFile, consortium: Consortium) -> int:
 
 def _new_consortium(recovery: RecoveryFile, consortium: Consortium) -> Consortium:
     """Returns the new epoch's consortium, in which only members that bring a node have one."""
-    brought = {each.member.name: _new_node(each, consortium) for each in recovery.members}
+    brought = {file.member.name: _new_node(file, consortium) for file in recovery.members}
     members = tuple(
         replace(member, nodes=(brought[member.name],) if member.name in brought else ())
         for member in consortium.members
@@ -129,7 +131,9 @@ def _new_node(join: JoinFile, consortium: Consortium) -> Node:
         for key in (node.witness_key, node.log_key):
             if key in (old.witness_key, old.log_key):
                 raise LedgerError(Code.KEY_USED, key.hex())
-        if {each.der for each in old.certificates} & {each.der for each in node.certificates}:
+        if {certificate.der for certificate in old.certificates} & {
+            certificate.der for certificate in node.certificates
+        }:
             detail = f"the certificate of {node.node_id} already belongs to {old.node_id}"
             raise LedgerError(Code.RECOVERY_INVALID, detail)
     return node
@@ -155,7 +159,8 @@ def double_signers(
         LedgerError: RECOVERY_INVALID if they are not two different recoveries of one epoch; the
             errors of ``signers``.
     """
-    first, second = one[0], other[0]
+    first = one[0]
+    second = other[0]
     if (first.chain_id, first.epoch) != (second.chain_id, second.epoch):
         raise LedgerError(Code.RECOVERY_INVALID, "they are of two chains or of two epochs")
     if first.id == second.id:

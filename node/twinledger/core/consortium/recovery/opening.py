@@ -54,7 +54,7 @@ def configuration_of(previous: Configuration, recovery: RecoveryFile) -> Configu
     Raises:
         LedgerError: RECOVERY_INVALID if it reuses the id of an earlier node.
     """
-    voters = [node.node_id for each in recovery.members for node in each.member.nodes]
+    voters = [node.node_id for member in recovery.members for node in member.member.nodes]
     try:
         return recovery_configuration(previous, voters, Index(recovery.fork.height), recovery.raw)
     except BadConfiguration as error:
@@ -75,7 +75,8 @@ def open_epoch(
     Raises:
         LedgerError: if the recovery is refused. The state is then unchanged.
     """
-    recovery, previous = RecoveryFile.parse(configuration.record), load_consortium(state)
+    recovery = RecoveryFile.parse(configuration.record)
+    previous = load_consortium(state)
     if (recovery.fork.height, recovery.fork.header_hash) != parent:
         raise LedgerError(Code.RECOVERY_OTHER_HISTORY, f"it forks at {recovery.fork.height}")
     after = judge(recovery, previous, chain_id)

@@ -80,7 +80,7 @@ class ActiveRule:
         self.has_terms: Final[bool] = (
             definition.second is not None and definition.second.terms.binds
         )
-        nodes = sum(len(each.to_canonical()) for each in definition.expressions) // 2
+        nodes = sum(len(expression.to_canonical()) for expression in definition.expressions) // 2
         self.work: Final[int] = size // _BYTES_PER_WORK + nodes * _NODE_WORK
         self.paid_by = -1
 

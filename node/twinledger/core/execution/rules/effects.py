@@ -94,7 +94,8 @@ class Effects:
 
     def bind(self, state: Overlay, changed: Changed, details: list[Detail]) -> TwinWithRules:
         """Returns a twin with its rules in force. A trigger alone pays for no other rule."""
-        rules, triggered = [], None if changed.is_written else _only_triggered(details)
+        rules = []
+        triggered = None if changed.is_written else _only_triggered(details)
         for name in changed.accepted:
             self.budget.charge(_RULE_WORK)
             if triggered is not None and name.partition("@")[0] not in triggered:
@@ -131,7 +132,8 @@ class Effects:
                     self.record_failure(earlier, subject, error)
 
     def _derive(self, state: Overlay, subject: TwinWithRules, rule: ActiveRule) -> None:
-        definition, inputs = rule.definition, self.inputs(state, subject, rule)
+        definition = rule.definition
+        inputs = self.inputs(state, subject, rule)
         value: object = MISSING
         try:
             value = self.budget.evaluate(definition.expression, inputs.read, self._context.time_us)
@@ -161,7 +163,8 @@ class Effects:
         self, state: Overlay, subject: TwinWithRules, rule: ActiveRule, value: object
     ) -> None:
         """Sets or deletes a derived property. If that changes nothing, it leaves no trace."""
-        inputs, path = self.inputs(state, subject, rule), rule.definition.path
+        inputs = self.inputs(state, subject, rule)
+        path = rule.definition.path
         leaf = inputs.leaf(path)
         stored = b"" if leaf is None else leaf.encoded_value()
         if value is not MISSING:
@@ -176,7 +179,8 @@ class Effects:
             return
         firing = self.new_firing(subject, rule, inputs)
         firing.operations.append(plan_derive(rule.definition, value, firing.cause))
-        above, mark = Overlay(state), self._mark()
+        above = Overlay(state)
+        mark = self._mark()
         self._apply_effects(above, firing)
         if _encoded_value(inputs.at(above), path) == stored:  # an int became the stored double
             self._undo(mark)
@@ -189,7 +193,8 @@ class Effects:
         """Returns whether a `derive` leaves its own desired value, which newer readings gave it."""
         if not old_data.minds_age(rule.definition, self._context.protocol):
             return False
-        inputs, states = self.inputs(state, subject, rule), (self._before, state)
+        inputs = self.inputs(state, subject, rule)
+        states = (self._before, state)
         if leaf_origin(leaf.form, leaf.raw).authors[0] != rule.name:
             return False
         reading = support(states, subject.twin, subject.access, rule, self.budget, begins=True)
@@ -222,7 +227,9 @@ class Effects:
 
     def new_firing(self, subject: TwinWithRules, rule: ActiveRule, inputs: Inputs) -> Firing:
         """Returns a firing of a `derive`, or of a `when` of the first edition, without effects."""
-        context, definition, twin = self._context, rule.definition, subject.twin
+        context = self._context
+        definition = rule.definition
+        twin = subject.twin
         self.budget.charge(FIRING_WORK)
         before = inputs.at(self._before)
         time_us = inputs.time_of_cause(definition.expression.paths, before, context.time_us)
@@ -252,7 +259,8 @@ class Effects:
 
     def fire_within(self, state: Overlay, firing: Firing, work: int) -> bool:
         """Fires with so much work at most. If it needs more, only the firing fails."""
-        whole, mark = self.budget, self._mark()
+        whole = self.budget
+        mark = self._mark()
         share = self.budget = Budget(work)
         try:
             refusal = firing.error or self._own.attempt(self._apply_firing, state, firing)
@@ -281,7 +289,8 @@ class Effects:
 
     def _apply_firing(self, state: Overlay, firing: Firing) -> None:
         """Applies the effects of a `when` with the `derive`s that follow from them, or raises."""
-        above, first = Overlay(state), len(self._events)
+        above = Overlay(state)
+        first = len(self._events)
         self._apply_effects(above, firing)
         for changed in changed_twins(self._book, above, self._events[first:], self.budget):
             if changed.twin.owner == firing.subject.twin.owner or firing.related_id:
@@ -343,7 +352,8 @@ class Effects:
         for rule in subject.rules:
             if rule.definition.kind is not RuleKind.REQUIRE:
                 continue
-            condition, inputs = rule.definition.expression, self.inputs(state, subject, rule)
+            condition = rule.definition.expression
+            inputs = self.inputs(state, subject, rule)
             if (second := rule.definition.second) is not None:
                 if subject.is_written or is_relinked(subject, second):
                     self._require_second(state, subject, rule, second, earlier)
@@ -365,7 +375,8 @@ class Effects:
         second: Edition2Clauses,
         earlier: Overlay | None,
     ) -> None:
-        condition, inputs = rule.definition.expression, self.inputs(state, subject, rule)
+        condition = rule.definition.expression
+        inputs = self.inputs(state, subject, rule)
         before = self._before if earlier is None else earlier
         moments = Moments(inputs.read, inputs.at(before).read, self.budget)
         if second.series_paths and subject.details:
@@ -415,21 +426,25 @@ class Effects:
         details = mending.corrections_to_judge(condition, moments.active_keys, subject.details)
         if second is None or not details:
             return time_us, ""
-        key, now_us = details[0].name, self._context.time_us
+        key = details[0].name
+        now_us = self._context.time_us
         paths = mending.other_paths(condition, key)
         if inputs.records(paths) != inputs.at(self._before).records(paths):
             return time_us, ""
         mend = mending.Mend(state, subject.twin, details, self.budget)
         requirement = mending.Requirement(condition, key, inputs.read, now_us, self.budget)
         step_us, advice = mend.judge(requirement, time_us)
-        for each in mend.of_latest if step_us is None else ():
+        for detail in mend.of_latest if step_us is None else ():
             action = f"correcting the latest sample of {key} while {rule.name} binds it"
-            require_signed(state, second.terms, each.authors, action)
+            require_signed(state, second.terms, detail.authors, action)
         return step_us, advice
 
     def _reads_all(self, subject: TwinWithRules, paths: tuple[str, ...]) -> bool:
-        author, access = self._context.authors[0], subject.access
-        return all(access.decide(author, Permission.READ, it).allowed for it in own_paths(paths))
+        author = self._context.authors[0]
+        access = subject.access
+        return all(
+            access.decide(author, Permission.READ, path).allowed for path in own_paths(paths)
+        )
 
     def _missing_right(self, subject: TwinWithRules, rule: ActiveRule) -> str:
         """Returns the detail for a `require` that may not read one of its paths; else nothing.
@@ -449,14 +464,17 @@ class Effects:
     # Events and effects.
 
     def _apply_effects(self, state: Overlay, firing: Firing) -> None:
-        cause, rule, events = self._context, firing.rule, self._events
+        cause = self._context
+        rule = firing.rule
+        events = self._events
         if firing.left_out is not None:
             self._explain(rule, firing.left_out)
         events.append(
             firing_event(rule.name, firing.cause.twin_id, firing.related_id, failed=False)
         )
         for message in firing.operations:
-            operation, index = read_operation(message, cause.limits), len(events)
+            operation = read_operation(message, cause.limits)
+            index = len(events)
             salt = leaf_salt(firing.seed, index, b"effect")
             effect = EffectRecord.of_rule(cause.transaction_id, index, rule.name, salt, message)
             # Its bytes pay for sealing it, and keep a block's receipts near the size of a block.
@@ -484,7 +502,8 @@ class Effects:
 
     def _explain(self, rule: ActiveRule, error: LedgerError) -> None:
         """Adds the reason for the next event."""
-        index, position = self._context.transaction_index, len(self._events)
+        index = self._context.transaction_index
+        position = len(self._events)
         detail = stored_detail(error.detail)
         self.refusals.append(Refusal(index, error.code.value, position, rule.name, detail))
 
@@ -503,14 +522,15 @@ def is_relinked(subject: TwinWithRules, second: Edition2Clauses) -> bool:
     if not second.relationships or subject.twin.retired:
         return False
     return any(
-        each in subject.related or each in subject.unrelated for each in second.relationships
+        relationship in subject.related or relationship in subject.unrelated
+        for relationship in second.relationships
     )
 
 
 def _only_triggered(details: list[Detail]) -> set[str] | None:
     """Returns the rules that were triggered for a twin; None if anything else happened to it."""
-    if all(each.kind is EventKind.RULE_TRIGGERED for each in details):
-        return {each.name for each in details}
+    if all(detail.kind is EventKind.RULE_TRIGGERED for detail in details):
+        return {detail.name for detail in details}
     return None
 
 

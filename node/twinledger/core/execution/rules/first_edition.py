@@ -41,7 +41,10 @@ class FirstTurn:
 
     def take(self) -> list[Firing]:
         """Returns a firing if the condition became true, pays a debt, or cannot be evaluated."""
-        done, subject, rule, now_us = self._done, self._bound, self._rule, self._context.time_us
+        done = self._done
+        subject = self._bound
+        rule = self._rule
+        now_us = self._context.time_us
         failures: list[Firing] = []
         try:
             truth = is_true(rule.definition.expression, self._inputs.read, now_us, done.budget)
@@ -71,9 +74,12 @@ class FirstTurn:
 
     def _settle_debt(self, firing: Firing | None, truth: bool) -> Firing | None:
         """Returns the firing without what it is too old for; or else one that pays, if any."""
-        done, subject, definition = self._done, self._bound, self._rule.definition
+        done = self._done
+        subject = self._bound
+        definition = self._rule.definition
         memory = Memory(self._context, done.budget, self._states[1], subject.twin, self._rule)
-        debt, age = memory.load().debt if memory.has_debt() else old_data.NO_DEBT, None
+        debt = memory.load().debt if memory.has_debt() else old_data.NO_DEBT
+        age = None
         if firing is not None:
             reading = self._support(True) or Reading(firing.cause.time_us, self._context.time_us)
             age = reading.age

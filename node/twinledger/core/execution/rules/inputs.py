@@ -162,7 +162,9 @@ class Inputs:
             self._related = {}
         if name in self._related:
             return self._related[name]
-        state, twin, rule = self._state, self._twin, self._rule
+        state = self._state
+        twin = self._twin
+        rule = self._rule
         self._budget.charge(_RELATED_WORK)
         # If it counted as missing, a second relationship would get around a guard with `has`.
         if tallies.named_count(state, twin.twin_id, name) > 1:
@@ -206,7 +208,7 @@ class Inputs:
         """
         state, twin_id = self._state, self._twin.twin_id
         if tallies.has_private(state) and any(
-            tallies.private_mark(state, twin_id, each) > 0 for each in series_at(paths)
+            tallies.private_mark(state, twin_id, series) > 0 for series in series_at(paths)
         ):
             return CALENDAR_END_US
         leaves = [self.readable_leaf(path) for path in paths]
@@ -226,7 +228,8 @@ class Inputs:
         return time_of_cause(times_us, block_time_us) if times_us else None
 
     def _changed_us(self, path: str, before: Inputs, block_time_us: int) -> int | None:
-        leaf, earlier = self.readable_leaf(path), before.readable_leaf(path)
+        leaf = self.readable_leaf(path)
+        earlier = before.readable_leaf(path)
         if leaf is None:
             return None if earlier is None else block_time_us  # a deletion has no time of its own
         return None if earlier is not None and earlier.raw == leaf.raw else leaf.time_us()
@@ -248,7 +251,8 @@ class Inputs:
 
     def require_aim(self, name: str, target_id: TwinId) -> None:
         """Raises ACCESS_DENIED unless the rule may act through one relationship."""
-        twin, maker = self._twin, tallies.maker_of(self._origin(name, target_id))
+        twin = self._twin
+        maker = tallies.maker_of(self._origin(name, target_id))
         # Else whoever may relate this one twin could aim the rule at any of its owner's.
         if maker not in (twin.owner, self._rule.member):
             detail = f"the relationship {name} of {twin.twin_id} was made by {maker}, not its owner"
@@ -265,7 +269,8 @@ class Inputs:
         """Returns the property or series with exactly this key, whoever may read it."""
         twin_id, form = self._twin.twin_id, PROPERTY_FORM
         if key.startswith(_SERIES):
-            form, series = SERIES_FORM, key[len(_SERIES) :]
+            form = SERIES_FORM
+            series = key[len(_SERIES) :]
             raw = self._state.get(f"telemetry/{twin_id}/{series}".encode())
             if raw is not None and tallies.is_private_series(self._state, twin_id, series):
                 raw = None  # its last public sample is not its latest

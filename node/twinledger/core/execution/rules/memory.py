@@ -99,7 +99,8 @@ def support(
     begins: bool,
 ) -> Reading | None:
     """Calls `find_support` for the later of two states. A search that costs too much finds news."""
-    share, now_us = Budget(budget.limit // _SEARCH_SHARES), access.time_us
+    share = Budget(budget.limit // _SEARCH_SHARES)
+    now_us = access.time_us
     readings = _Readings(states, twin, access, rule, share)
     try:
         reading = find_support(rule.definition, readings, now_us, share, begins=begins)
@@ -147,10 +148,12 @@ class _Readings:
         return True
 
     def reading(self, path: str) -> Reading | None:
-        leaf, earlier = self._present.readable_leaf(path), self._earlier.readable_leaf(path)
+        leaf = self._present.readable_leaf(path)
+        earlier = self._earlier.readable_leaf(path)
         if leaf is None:  # a deletion has no time of its own
             return None if earlier is None else Reading(self._now_us, self._now_us)
-        origin, writer = leaf_origin(leaf.form, leaf.raw), None
+        origin = leaf_origin(leaf.form, leaf.raw)
+        writer = None
         author = origin.authors[0]
         if names.is_rule_version(author) and (raw := self._state.get(records.version_key(author))):
             self._budget.charge(len(raw) // _WRITER_BYTES_PER_WORK)

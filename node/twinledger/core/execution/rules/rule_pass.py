@@ -105,7 +105,8 @@ class RulePass:
             LedgerError: RULE_VIOLATED, RULE_TOO_COSTLY, RULE_NOT_DUE, or TWIN_RETIRED from a
                 `derive`.
         """
-        twins, done = [], self.done
+        twins = []
+        done = self.done
         by_twin = _by_twin(details)
         for changed_twin in changed:
             self.failed_operation = changed_twin.last_operation
@@ -133,7 +134,8 @@ class RulePass:
     def _decide(
         self, state: Overlay, subject: TwinWithRules, rule: ActiveRule, firings: list[Firing]
     ) -> None:
-        second, states = rule.definition.second, (self._before, state)
+        second = rule.definition.second
+        states = (self._before, state)
         if second is None:
             if subject.is_written:
                 firings += FirstTurn(
@@ -209,7 +211,8 @@ class RulePass:
     ) -> None:
         """Takes a rule's fan-out further, if it has just begun or was triggered."""
         key = _fan_out_key(subject, rule)
-        fan_out, raw = begun.get(key), state.get(key)
+        fan_out = begun.get(key)
+        raw = state.get(key)
         if fan_out is None:
             fan_out = None if raw is None else FanOut.decode(raw)
             if fan_out is None or not (
@@ -230,7 +233,8 @@ class RulePass:
 
         That sends old commands and values on purpose, so it is not left to mirrors or strangers.
         """
-        author, prefix = self._context.authors[0], _skipped_prefix(subject, rule)
+        author = self._context.authors[0]
+        prefix = _skipped_prefix(subject, rule)
         return (
             Feature.FAN_OUT_RETRIES.is_in(self._context.protocol)
             and fan_out.version == _version(rule)
@@ -267,18 +271,26 @@ class RulePass:
         seed: bytes,
     ) -> FanOut:
         """Acts on the next related twins, each by a firing of its own, and returns the progress."""
-        budget, cause = self._budget, self.done.cause(subject, fan_out.time_us)
+        budget = self._budget
+        cause = self.done.cause(subject, fan_out.time_us)
         targets = self._next_targets(state, subject, rule, action, fan_out)
         values = [to_wire(decode_leaf(leaf)) if leaf else None for leaf in fan_out.values]
-        inputs, share = self.done.inputs(state, subject, rule), budget.limit // _PART_SHARES
-        cursor, taken, done, failed = fan_out.cursor, 0, fan_out.done, fan_out.failed
-        related, skipped = _related_prefix(subject, action), _skipped_prefix(subject, rule)
+        inputs = self.done.inputs(state, subject, rule)
+        share = budget.limit // _PART_SHARES
+        cursor = fan_out.cursor
+        taken = 0
+        done = fan_out.done
+        failed = fan_out.failed
+        related = _related_prefix(subject, action)
+        skipped = _skipped_prefix(subject, rule)
         for target in targets:
             if budget.used + 2 * share > budget.limit:  # the second share is for what follows
                 break
             offer_interpreter_lock()
             budget.charge(FIRING_WORK)
-            cursor, taken, is_refused = target, taken + 1, False
+            cursor = target
+            taken = taken + 1
+            is_refused = False
             firing = Firing(rule, subject, cause, seed)
             firing.related_id = target
             if state.get(related + target.encode()) is not None:
@@ -351,10 +363,13 @@ def _begin(
     state: Overlay, firing: Firing, values: tuple[bytes, ...], begun: dict[bytes, FanOut]
 ) -> None:
     """Begins a firing's fan-out. It takes the place of the last one, unless that loses values."""
-    subject, rule, action = firing.subject, firing.rule, firing.rule.definition.fan_out
+    subject = firing.subject
+    rule = firing.rule
+    action = firing.rule.definition.fan_out
     if action is None:
         return
-    key, skipped = _fan_out_key(subject, rule), _skipped_prefix(subject, rule)
+    key = _fan_out_key(subject, rule)
+    skipped = _skipped_prefix(subject, rule)
     if b"" in values:
         last = begun.get(key) or find_fan_out(state, subject.twin.twin_id, rule.full_name)
         if (

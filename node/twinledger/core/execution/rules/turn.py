@@ -81,7 +81,7 @@ class TwinWithRules:
         self.unrelated = self._names(EventKind.UNRELATED)
 
     def _names(self, kind: EventKind) -> frozenset[str]:
-        return frozenset([each.name for each in self.details if each.kind is kind])
+        return frozenset([detail.name for detail in self.details if detail.kind is kind])
 
     def arrivals(self, state: Overlay) -> dict[str, Arrivals]:
         """Returns its new samples by series. The work of their operations has paid for this."""
@@ -92,7 +92,8 @@ class TwinWithRules:
                     batches.setdefault(detail.name, []).append(detail)
             self._arrivals = {}
             for key, listed in batches.items():
-                span, final_us = listed[0].span, NO_TIME
+                span = listed[0].span
+                final_us = NO_TIME
                 for detail in listed:
                     if detail.is_correction and final_us == NO_TIME:
                         final_us = self._latest_us(state, key)
@@ -170,11 +171,13 @@ class Firing:
 
     def leave_out(self, age: old_data.Age) -> None:
         """Drops the planned effects for which its cause is too old."""
-        definition, self.pays = self.rule.definition, age.debt is not None
+        definition = self.rule.definition
+        self.pays = age.debt is not None
         self.operations = timely_operations(self.operations, age, self.cause)
         if (action := definition.fan_out) is not None and self.values is not None:
             self.values = timely_values(action, self.values, age)
-        unsent, unset = old_data.unsent(age, definition), old_data.unset(age, definition)
+        unsent = old_data.unsent(age, definition)
+        unset = old_data.unset(age, definition)
         reasons = [f"the time for the command {each} has passed" for each in unsent]
         reasons += [f"{each} is not set over newer readings" for each in unset]
         if reasons:
@@ -263,11 +266,9 @@ class Turn:
         self._memory.store()
 
     def _watcher(self, may_owe: bool = False) -> Watcher:
-        rule, now_us, protocol = (
-            self._rule.definition,
-            self._context.time_us,
-            self._context.protocol,
-        )
+        rule = self._rule.definition
+        now_us = self._context.time_us
+        protocol = self._context.protocol
         return Watcher(rule, self._second, self, now_us, self._budget, protocol, may_owe=may_owe)
 
     def load_watch(self) -> Watch:
@@ -287,8 +288,11 @@ class Turn:
 
     def support(self, is_past: bool, begins: bool) -> Reading | None:
         """Returns the reading that bears the condition out, before the transaction or after it."""
-        states, subject = (self._before, self._before if is_past else self._state), self._bound
-        if not is_past and any(each in subject.related for each in self._second.relationships):
+        states = (self._before, self._before if is_past else self._state)
+        subject = self._bound
+        if not is_past and any(
+            relationship in subject.related for relationship in self._second.relationships
+        ):
             return Reading(self._context.time_us, self._context.time_us)  # the new relationship
         return support(
             states, subject.twin, subject.access, self._rule, self._budget, begins=begins
@@ -318,8 +322,8 @@ class Turn:
         if self.firings:
             return domains.domain_hash(domains.RULE_SEED, self.firings[-1].seed)
         paths = self._rule.definition.paths
-        present = tuple([each for each in paths if not each.startswith(BEFORE)])
-        previous = tuple([each[len(BEFORE) :] for each in paths if each.startswith(BEFORE)])
+        present = tuple([path for path in paths if not path.startswith(BEFORE)])
+        previous = tuple([path[len(BEFORE) :] for path in paths if path.startswith(BEFORE)])
         secrets = [*self._inputs.records(present), *self._earlier.records(previous)]
         return second_seed(self._rule, self._context, [self._bound.twin.history_head, *secrets])
 

@@ -72,7 +72,8 @@ class Header:
             LedgerError: BAD_CONTENT.
         """
         _check_labels(media_type, name)
-        size, hashes = 0, bytearray()
+        size = 0
+        hashes = bytearray()
         for chunk in in_chunks(chunks):
             size += len(chunk)
             if size > FILE_BYTES_MAX:

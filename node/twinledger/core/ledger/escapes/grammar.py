@@ -38,7 +38,9 @@ class Grammar:
         self, code: Code, legal: str, first: str, others: str, marker: str, length_max: int
     ) -> None:
         self.is_legal = lazy_pattern(legal).fullmatch
-        self._code, self._marker, self._length_max = code, marker, length_max
+        self._code = code
+        self._marker = marker
+        self._length_max = length_max
         mark = re.escape(marker)
         forbidden = rf"[^{others}]|(?<=_){re.escape(marker[1])}"
         # Also in a segment, which needs no lead: a text then has one reading, whatever it names.
@@ -89,7 +91,8 @@ class Grammar:
         words = "_".join("".join(kept).split())
 
         def cut(length: int) -> str:
-            start, end = words[: length - length // 3], words[len(words) - length // 3 :]
+            start = words[: length - length // 3]
+            end = words[len(words) - length // 3 :]
             return f"{start.rstrip('_')}-{end.lstrip('_')}_{digest}"
 
         if len(self._escaped(whole := f"{words}_{digest}")) <= self._length_max:

@@ -68,10 +68,12 @@ class Cosignature:
         Raises:
             LedgerError: MALFORMED if it is no cosignature, or belongs to another key.
         """
-        endorsements, kind = tuple[Endorsement, ...](), COSIGNATURE
+        endorsements = tuple[Endorsement, ...]()
+        kind = COSIGNATURE
         if len(line.signature) > _SIGNED_SIZE:
             endorsements = decode_chain(line.signature[_SIGNED_SIZE:])
-            known_key, kind = _ENDORSED + endorsements[-1].public_key, NAMED
+            known_key = _ENDORSED + endorsements[-1].public_key
+            kind = NAMED
             if endorsements[-1].name != line.name:
                 raise LedgerError(
                     Code.MALFORMED, f"the line of {line.name} endorses a different witness"

@@ -99,19 +99,19 @@ def follow_chain(
         LedgerError: BAD_SIGNATURE.
     """
     trusted = set(admin_keys)
-    for each in endorsements:
-        if each.signer_key not in trusted or each.previous_key not in {
+    for endorsement in endorsements:
+        if endorsement.signer_key not in trusted or endorsement.previous_key not in {
             witness_key,
-            each.signer_key,
+            endorsement.signer_key,
         }:
             raise LedgerError(
-                Code.BAD_SIGNATURE, f"no known signer endorsed the key of {each.name}"
+                Code.BAD_SIGNATURE, f"no known signer endorsed the key of {endorsement.name}"
             )
-        each.check(origin)
-        if each.previous_key == witness_key:
-            witness_key = each.public_key
+        endorsement.check(origin)
+        if endorsement.previous_key == witness_key:
+            witness_key = endorsement.public_key
         else:
-            trusted.add(each.public_key)
+            trusted.add(endorsement.public_key)
     return witness_key
 
 
@@ -128,7 +128,8 @@ def chains(
         find: Returns the endorsement that replaced a witness key or introduced an admin's key, if
             there is one.
     """
-    trusted, chain = set(admin_keys), list[Endorsement]()
+    trusted = set(admin_keys)
+    chain = list[Endorsement]()
     while (successor := find(witness_key)) is not None:
         steps = [successor]
         while (signer := steps[-1].signer_key) not in trusted and len(steps) < MAX_ENDORSEMENTS:
@@ -140,7 +141,7 @@ def chains(
         if signer not in trusted or len(chain) > MAX_ENDORSEMENTS:
             return
         yield tuple(chain)
-        trusted |= {each.public_key for each in steps[1:]}
+        trusted |= {step.public_key for step in steps[1:]}
         witness_key = successor.public_key
 
 
@@ -155,8 +156,10 @@ def later_part(
         admin_keys: The keys of its admins then.
     """
     by_key = {
-        each.public_key if each.previous_key == each.signer_key else each.previous_key: each
-        for each in chain
+        endorsement.public_key
+        if endorsement.previous_key == endorsement.signer_key
+        else endorsement.previous_key: endorsement
+        for endorsement in chain
     }
     *_, newest = ((), *chains(witness_key, admin_keys, by_key.get))
     return newest

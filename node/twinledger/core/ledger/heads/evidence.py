@@ -147,7 +147,8 @@ def find_evidence(
     """
     smaller, larger = sorted((one, other), key=_rank)
     first, second = smaller.signed.checkpoint, larger.signed.checkpoint
-    within, path = second.root, tuple[bytes, ...]()
+    within = second.root
+    path = tuple[bytes, ...]()
     if first.size < second.size:
         if root(reader, second.size) != second.root:
             return None
@@ -190,8 +191,14 @@ def decode_evidence(raw: bytes) -> Evidence:
     if len(raw) > MAX_BYTES:
         raise LedgerError(Code.MALFORMED, f"evidence has at most {MAX_BYTES} bytes")
     fields = _FORM.split(raw)
-    version, public_key, larger, origin = fields[0], fields[1], fields[2:7], fields[7]
-    path, smaller, within, witness = fields[8], fields[9:14], fields[14], fields[15]
+    version = fields[0]
+    public_key = fields[1]
+    larger = fields[2:7]
+    origin = fields[7]
+    path = fields[8]
+    smaller = fields[9:14]
+    within = fields[14]
+    witness = fields[15]
     if version != FORMAT or not is_key_name(origin) or not is_key_name(witness):
         raise LedgerError(Code.MALFORMED, "its format, origin or witness is unknown")
     first, second = (_claim(part, origin, witness) for part in (smaller, larger))

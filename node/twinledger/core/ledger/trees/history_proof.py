@@ -48,7 +48,9 @@ def verify_inclusion(
         LedgerError: PROOF_INVALID.
     """
     _check_sizes(index + 1, size, path)
-    node, last, computed = index, size - 1, leaf_hash(leaf)
+    node = index
+    last = size - 1
+    computed = leaf_hash(leaf)
     for sibling in path:
         if last == 0:
             _refuse("it has more hashes than the tree has levels")
@@ -57,7 +59,8 @@ def verify_inclusion(
             node, last = _without_left_edge(node, last)
         else:
             computed = node_hash(computed, sibling)
-        node, last = node >> 1, last >> 1
+        node = node >> 1
+        last = last >> 1
     if last or computed != root:
         _refuse("it leads to another root")
 
@@ -85,11 +88,13 @@ def verify_consistency(
         if last == 0:
             _refuse("it has more hashes than the tree has levels")
         if node & 1 or node == last:
-            old, new = node_hash(sibling, old), node_hash(sibling, new)
+            old = node_hash(sibling, old)
+            new = node_hash(sibling, new)
             node, last = _without_left_edge(node, last)
         else:
             new = node_hash(new, sibling)
-        node, last = node >> 1, last >> 1
+        node = node >> 1
+        last = last >> 1
     if last or old != first_root or new != second_root:
         _refuse("it leads to other roots")
 
@@ -97,14 +102,16 @@ def verify_consistency(
 def _shifted(node: int, last: int) -> tuple[int, int]:
     """Climbs to the largest subtree that is complete in both trees and ends the first."""
     while node & 1:
-        node, last = node >> 1, last >> 1
+        node = node >> 1
+        last = last >> 1
     return node, last
 
 
 def _without_left_edge(node: int, last: int) -> tuple[int, int]:
     """Climbs until the node is a right child: on the right edge some levels have no sibling."""
     while node and not node & 1:
-        node, last = node >> 1, last >> 1
+        node = node >> 1
+        last = last >> 1
     return node, last
 
 

@@ -31,7 +31,8 @@ class HistoryReader(Protocol):
 
 def append(reader: HistoryReader, size: int, leaf: bytes) -> dict[SubtreeId, bytes]:
     """Returns the subtrees that the next leaf of a tree of this size completes, the leaf first."""
-    subtree, digest = SubtreeId(0, size), leaf_hash(leaf)
+    subtree = SubtreeId(0, size)
+    digest = leaf_hash(leaf)
     completed = {subtree: digest}
     while subtree.number & 1:
         digest = node_hash(
@@ -50,7 +51,9 @@ def root(reader: HistoryReader, size: int) -> bytes:
 def inclusion_proof(reader: HistoryReader, index: int, size: int) -> tuple[bytes, ...]:
     """Returns the audit path from a leaf to the root of a size (RFC 9162, section 2.1.3.1)."""
     invariant(0 <= index < size, "the leaf to prove must be in the tree")
-    path, start, stop = [], 0, size
+    path = []
+    start = 0
+    stop = size
     while stop - start > 1:
         middle = start + _split(stop - start)
         if index < middle:
@@ -65,7 +68,9 @@ def inclusion_proof(reader: HistoryReader, index: int, size: int) -> tuple[bytes
 def consistency_proof(reader: HistoryReader, first: int, second: int) -> tuple[bytes, ...]:
     """Returns the proof that the tree of the second size extends the first (section 2.1.4.1)."""
     invariant(0 < first <= second, "the older tree must be neither empty nor larger")
-    path, start, stop = [], 0, second
+    path = []
+    start = 0
+    stop = second
     while stop > first:
         middle = start + _split(stop - start)
         if first <= middle:

@@ -31,7 +31,7 @@ def sign_group(transaction_ids: Sequence[bytes], key: keys.MessageSigner) -> lis
     """Signs 2 to TRANSACTIONS_MAX transactions at once, and returns the signature of each."""
     if not 2 <= len(transaction_ids) <= TRANSACTIONS_MAX:  # noqa: PLR2004 - one is no group
         raise ValueError(f"a group has 2 to {TRANSACTIONS_MAX} transactions")
-    levels = [[leaf_hash(each) for each in transaction_ids]]
+    levels = [[leaf_hash(transaction_id) for transaction_id in transaction_ids]]
     while len(levels[-1]) > 1:
         below = levels[-1]
         pairs = [_parent(below[i - 1], below[i]) for i in range(1, len(below), 2)]

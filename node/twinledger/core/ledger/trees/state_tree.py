@@ -180,7 +180,8 @@ class PageWriter:
         nodes: list[int] = []
         for slot, group in enumerate(groups):  # ascending, which LevelDB also inserts faster
             if group is not None:
-                node, below = WIDTH + slot, position + _DIGITS[slot]
+                node = WIDTH + slot
+                below = position + _DIGITS[slot]
                 subtrees[node] = self._subtree(page[node], group, below, digit + 1)
                 nodes.append(node)
         return hashed_above(subtrees, nodes)
@@ -190,7 +191,8 @@ class PageWriter:
     ) -> Subtree:
         """Returns what a slot holds after changes below it."""
         if len(previous) == BRANCH_SIZE:
-            key, expected = previous[32:] + position, previous[:32]
+            key = previous[32:] + position
+            expected = previous[:32]
             stored = load_page(self._reader, key, expected)
             page = self._changed(stored, changes, position, digit)
             if page_hash(page) == expected:

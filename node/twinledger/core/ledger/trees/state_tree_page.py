@@ -163,7 +163,8 @@ def hashed_above(subtrees: list[Subtree], nodes: list[int]) -> Page:
 
 def replace_slot(page: Page, slot: int, subtree: Subtree) -> Page:
     """Returns the page with another subtree in one slot."""
-    subtrees, node = list(page), WIDTH + slot
+    subtrees = list(page)
+    node = WIDTH + slot
     subtrees[node] = subtree
     while node > 1:
         node >>= 1

@@ -97,7 +97,8 @@ def decode_slots(raw: bytes) -> Slots:
     while start < len(raw):
         slot = raw[start] % WIDTH
         end = start + 1 + raw[start] - slot
-        content, start = raw[start + 1 : end], end
+        content = raw[start + 1 : end]
+        start = end
         slots[slot] = (
             make_leaf(content[:32], content[32:]) if len(content) > INNER_SIZE else content
         )

@@ -244,9 +244,11 @@ class Builder:
 
         The block that opened an epoch is not among them: its recovery takes that role.
         """
-        changes, previous = list[ChangeProof](), after
+        changes = list[ChangeProof]()
+        previous = after
         for opening in opened:
-            previous, after = opening.size, opening.size + 1
+            previous = opening.size
+            after = opening.size + 1
         for change in self.paths.between(after, until):
             changes.append(self._change(previous, change))
             previous = change.size

@@ -116,7 +116,8 @@ class ChangePaths:
         Raises:
             LedgerError: NOT_CERTIFIED if this node lacks the certificate of a change.
         """
-        changes, trusted = list[CertifiedChange](), self._era(after).begun
+        changes = list[CertifiedChange]()
+        trusted = self._era(after).begun
         size, record = self._book.newest_members(until - 1)
         while size > trusted:
             previous, certificate = self._step(size, self._certificate(size), trusted)
@@ -135,7 +136,8 @@ class ChangePaths:
         Returns:
             The size of an earlier change, or `trusted`, and the certificate for a verifier there.
         """
-        signed, previous = self._signed(size, raw), trusted
+        signed = self._signed(size, raw)
+        previous = trusted
         certificate = self._certificate_for(signed, self._era(trusted))
         if certificate is None:
             newest = self._book.newest_change(size - 1)
@@ -164,10 +166,14 @@ class ChangePaths:
         Returns:
             The size of the earlier change; `newest` also if there is none.
         """
-        signed, low, high, stride = self._signed(size, raw), above, newest, 1
+        signed = self._signed(size, raw)
+        low = above
+        high = newest
+        stride = 1
         while high - low > 1:
             # Try the nearest first: if a member changes its key all the time, no other will do.
-            middle, stride = max(high - stride, (low + high) // 2), 2 * stride
+            middle = max(high - stride, (low + high) // 2)
+            stride = 2 * stride
             candidate = self._book.newest_change(middle)
             if candidate > low and self._certificate_for(signed, self._era(candidate)) is not None:
                 high = candidate
@@ -207,7 +213,8 @@ class ChangePaths:
         return raw
 
     def _read_signed(self, size: int, raw: bytes) -> _ParsedCertificate:
-        era, note = self._era(size - 1), SignedNote.parse(raw)
+        era = self._era(size - 1)
+        note = SignedNote.parse(raw)
         cosignatures = dict[bytes, Cosignature]()
         for line in note.lines:
             known_key = seat_of(era.witnesses, line.name).public_key

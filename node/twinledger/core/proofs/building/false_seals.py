@@ -19,7 +19,8 @@ def false_seal_claim(draft: SeriesDraft, day: int, hidden: Container[int]) -> Fa
     Raises:
         LedgerError: SERIES_IS_PRIVATE, PROOF_TOO_LARGE; BAD_REQUEST if no fault can be shown.
     """
-    source, slots = draft.source, draft.record.slots(draft.number)
+    source = draft.source
+    slots = draft.record.slots(draft.number)
     readable = [it for number, it in enumerate(slots) if number not in hidden and source.reads(it)]
     if not readable:
         raise LedgerError(Code.SERIES_IS_PRIVATE, draft.record.name)
@@ -39,7 +40,7 @@ def _faults(
 ) -> Iterator[tuple[int, DayProof]]:
     """Yields the faults that disclose no sample before the others, the newest seal first."""
     entries = draft.entries(DayScope(day, binding.collection, []), record, None) or ()
-    links = {each.number: each.link for each in entries}
+    links = {entry.number: entry.link for entry in entries}
     for seal in reversed(record.seals) if entries else ():
         for key in (slot | DAY_PART, *range(slot, slot + HOURS)):
             comparison = Comparison(day, key, binding)
@@ -59,11 +60,14 @@ def _candidates(
     entries: Sequence[SegmentEntry],
     links: bytes,
 ) -> Iterator[DayProof]:
-    scope, is_day = comparison.scope, key & PART_MASK == DAY_PART
+    scope = comparison.scope
+    is_day = key & PART_MASK == DAY_PART
     if is_day:
         yield DayProof("", seal.number, links)  # enough if its digest is false
     if file := draft.source.open(scope.collection, scope.day, seal):
         items = file.excerpt(comparison.keys, lambda leaf: not is_day or leaf.key == key)
-        needed = [it for it in entries[: seal.segments] if scope.keys_in(it.root, it.hours)]
-        segments = tuple([draft.segment(scope, each, [key]) for each in needed])
+        needed = [
+            entry for entry in entries[: seal.segments] if scope.keys_in(entry.root, entry.hours)
+        ]
+        segments = tuple([draft.segment(scope, entry, [key]) for entry in needed])
         yield DayProof("", seal.number, links, draft.spend(items), segments)

@@ -84,7 +84,8 @@ def transaction_claim(builder: Builder, transaction_id: bytes) -> TransactionCla
     location = builder.chain.location(transaction_id)
     if location is None:
         raise LedgerError(Code.TRANSACTION_NOT_FOUND, transaction_id.hex())
-    height, index = builder.certified(location.height), location.transaction_index
+    height = builder.certified(location.height)
+    index = location.transaction_index
     outcome = BlockTrees(builder, height).outcome(index)
     return outcome_claim(builder, height, outcome)
 
@@ -106,7 +107,7 @@ class BlockTrees:
         self._transactions = builder.chain.transactions(height)
         self._receipts = builder.chain.receipts(height)
         self._height = height
-        self._leaves = [receipt_leaf(each) for each in self._receipts]
+        self._leaves = [receipt_leaf(receipt) for receipt in self._receipts]
         self._trees = [_Leaves.of(each) for each in (self._transactions, self._leaves)]
 
     def __len__(self) -> int:
@@ -114,7 +115,9 @@ class BlockTrees:
 
     def outcome(self, index: int, readable: ReadableEffect = no_effect) -> OutcomeProof:
         """Returns a transaction and its receipt's leaf, with their paths and readable effects."""
-        count, receipt, leaf = len(self), self._receipts[index], self._leaves[index]
+        count = len(self)
+        receipt = self._receipts[index]
+        leaf = self._leaves[index]
         effects = () if receipt == leaf else Receipt.decode(receipt).effects
         paths = [encode_path(inclusion_proof(tree, index, count)) for tree in self._trees]
         return OutcomeProof(
@@ -123,7 +126,7 @@ class BlockTrees:
             leaf,
             paths[1],
             sides_of(index, count),
-            tuple(each for each in effects if readable(self._height, effect_id(each))),
+            tuple(effect for effect in effects if readable(self._height, effect_id(effect))),
         )
 
 
@@ -149,7 +152,8 @@ class _Items:
     def add(self, update: UpdateLocation) -> None:
         """Adds an update."""
         _, header, transactions = self._read(update.height)
-        history_id, time = update.history_id, Timestamp(header.time_us)
+        history_id = update.history_id
+        time = Timestamp(header.time_us)
         self.updates.append(HistoryItem(history_id, update.operation_index, update.height, time))
         if transactions is None or history_id in self.transactions:
             return
@@ -171,7 +175,7 @@ class _Items:
     def _effect(self, height: int, history_id: bytes) -> bytes:
         if self._block_effects is None or self._block_effects[0] != height:
             receipts = map(Receipt.decode, self._chain.receipts(height))
-            effects = {effect_id(raw): raw for each in receipts for raw in each.effects}
+            effects = {effect_id(raw): raw for receipt in receipts for raw in receipt.effects}
             self._block_effects = height, effects
         if history_id not in self._block_effects[1]:
             raise LedgerError(Code.DATA_DAMAGED, f"an update is not in its block {height}")

@@ -62,7 +62,8 @@ class PermittedClaims:
 
     def property(self, request: pb.PropertyClaim) -> Claim:
         """Returns the claim of one property or relationship, or of its absence."""
-        twin_id, key = self._twin(request.twin_id), request.key.encode()
+        twin_id = self._twin(request.twin_id)
+        key = request.key.encode()
         self.visibility.require_leaf(twin_id, key)
         if request.key.startswith(series_leaf_key("")):
             self._require_public([(twin_id, request.key.partition("/")[2])], request)
@@ -93,7 +94,8 @@ class PermittedClaims:
 
     def silence(self, request: pb.SilenceClaim) -> Claim:
         """Returns the claim that a twin had no update."""
-        twin_id, until = self._twin(request.twin_id), _height(request, "to_height")
+        twin_id = self._twin(request.twin_id)
+        until = _height(request, "to_height")
         return self.builder.silence_claim(twin_id, request.from_height, until)
 
     def transaction(self, request: pb.TransactionClaim) -> Claim:
@@ -123,7 +125,7 @@ class PermittedClaims:
         totals = {key.rpartition(b"/")[0] for key in request.keys if key.startswith(TOTALS)}
         texts = (key[len(TOTALS) :].decode(errors="replace") for key in totals)
         if not request.public_part:
-            self._require_public([each.partition("/")[::2] for each in texts], request)
+            self._require_public([text.partition("/")[::2] for text in texts], request)
         claim = read_builder.state_claim(self.builder, request.keys, _height(request))
         self.visibility.require_no_neighbour(claim)
         return claim
@@ -156,7 +158,8 @@ class PermittedClaims:
 
     def block_transactions(self, request: pb.BlockTransactionsClaim) -> Claim:
         """Returns the claim of some transactions of a block that the caller may see."""
-        indexes, is_visible = _bounded(request.indexes), self.visibility.shows_transaction
+        indexes = _bounded(request.indexes)
+        is_visible = self.visibility.shows_transaction
         return read_builder.block_transactions_claim(
             self.builder, request.height, indexes, is_visible, self.visibility.shows_effect
         )
@@ -175,7 +178,8 @@ class PermittedClaims:
 
     def _draft(self, request: pb.SeriesClaim | pb.FalseSealClaim) -> tuple[SeriesDraft, set[int]]:
         name = self._twin(request.twin_id), names.path(request.series, PATH_DEPTH_MAX)
-        hidden, state = self.visibility.hidden_bindings(*name), self.visibility.visibility.state
+        hidden = self.visibility.hidden_bindings(*name)
+        state = self.visibility.visibility.state
         if self.source is None:
             raise LedgerError(Code.SERIES_IS_PRIVATE, "only a reader's node proves its samples")
         return SeriesDraft(self.builder, self.source, state, name, _height(request)), hidden

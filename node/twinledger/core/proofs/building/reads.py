@@ -37,7 +37,8 @@ def block_claim(builder: Builder, height: int) -> BlockClaim:
     Raises:
         LedgerError: HEIGHT_NOT_REACHED; PRUNED if its body was pruned.
     """
-    height, chain = builder.certified(height), builder.chain
+    height = builder.certified(height)
+    chain = builder.chain
     return BlockClaim(
         builder.block(height), tuple(chain.transactions(height)), tuple(chain.receipts(height))
     )
@@ -51,7 +52,8 @@ def state_claim(builder: Builder, keys: Iterable[bytes], height: int | None = No
             own tree.
     """
     height = builder.certified(height)
-    values, size = [], 0
+    values = []
+    size = 0
     for key in sorted(set(keys)):
         entry = builder.chain.state(key, height)
         size += len(entry.value or b"")
@@ -70,17 +72,18 @@ def parts_claim(
         LedgerError: HEIGHT_NOT_REACHED, PRUNED, PROOF_TOO_LARGE.
     """
     height = builder.certified(height)
-    twins, size = [], 0
+    twins = []
+    size = 0
     for twin_id, keys in sorted(wanted.items()):
         entry = builder.chain.state(twin_key(twin_id), height)
         if entry.value is None:
             continue
         leaves = []
-        for each in _leaves(builder, twin_id, keys, height):
-            size += len(each.leaf.record)
+        for leaf in _leaves(builder, twin_id, keys, height):
+            size += len(leaf.leaf.record)
             if size > MAX_BYTES:  # at once: a thousand large values would take a gigabyte
                 raise too_large()
-            leaves.append(each)
+            leaves.append(leaf)
         twins.append(PartProof(twin_id, entry.value, entry.proof.encode(), tuple(leaves)))
     return PartsClaim(builder.block(height), tuple(twins))
 
@@ -125,8 +128,10 @@ def updates_claim(
             readable_effect,
         )
         blocks.append(block)
-        for each in block.transactions:
-            size += sum(map(len, (each.transaction, each.receipt, *each.effects)))
+        for transaction in block.transactions:
+            size += sum(
+                map(len, (transaction.transaction, transaction.receipt, *transaction.effects))
+            )
         if size > PAGE_BYTES:
             break
     # A claim needs at least one block: the newest, if there are no updates.

@@ -108,15 +108,18 @@ class SeriesDraft:
         Raises:
             LedgerError: SERIES_NOT_BOUND if it was not private then; HEIGHT_NOT_REACHED, PRUNED.
         """
-        self._chain, self.source, self._newest = builder.chain, source, newest
+        self._chain = builder.chain
+        self.source = source
+        self._newest = newest
         self._height, (self._twin_id, series) = builder.certified(height), name
         self._values: dict[bytes, ValueProof] = {}
         self._judge_of = cache(Judge)
         self.bytes_max = MAX_BYTES
         self._size = self._files = 0
-        self._name, key = f"{series} of {self._twin_id}", bindings.private_leaf_key(series)
+        self._name = f"{series} of {self._twin_id}"
+        key = bindings.private_leaf_key(series)
         self._parts = parts_claim(builder, {self._twin_id: [key.encode()]}, self._height)
-        leaves = [each.leaf for twin in self._parts.twins for each in twin.leaves]
+        leaves = [leaf.leaf for twin in self._parts.twins for leaf in twin.leaves]
         twin = bindings.find_private_twin(newest, self._twin_id)
         if not leaves or twin is None:
             raise LedgerError(Code.SERIES_NOT_BOUND, f"{self._name} is no private series")
@@ -151,20 +154,26 @@ class SeriesDraft:
         """
         scope.check()
         every = list(scope.spans(self.record, self.number))
-        kept = [it for it in every if not it.binding.erased]
-        spans = [it for it in kept if it.number not in hidden and self.source.reads(it.slot)]
-        withheld = tuple([it.number for it in kept if it not in spans])
+        kept = [span for span in every if not span.binding.erased]
+        spans = [
+            span for span in kept if span.number not in hidden and self.source.reads(span.slot)
+        ]
+        withheld = tuple([span.number for span in kept if span not in spans])
         has_public = with_public and self._show_public(scope)
         if every and not has_public and all(map(self._has_expired, spans)):
-            hides = any(it.number in withheld and it.from_us < it.hides_to_us for it in kept)
+            hides = any(
+                span.number in withheld and span.from_us < span.hides_to_us for span in kept
+            )
             code = Code.SERIES_IS_PRIVATE if hides else Code.SERIES_ERASED
             raise LedgerError(code, self._name)
-        ids = {each.binding.collection for each in spans}
-        days = day_scopes(spans, [Collection.decode(self.show(collection_key(it))) for it in ids])
+        ids = {span.binding.collection for span in spans}
+        days = day_scopes(
+            spans, [Collection.decode(self.show(collection_key(identifier))) for identifier in ids]
+        )
         time_us = BlockHeader.decode(self._parts.block.header).time_us
-        days = [it for it in days if it.day >= first_kept_day(it.keep_days, time_us)]
+        days = [day for day in days if day.day >= first_kept_day(day.keep_days, time_us)]
         proofs: list[DayProof] = []
-        for _, alike in groupby(days, lambda each: each.day):
+        for _, alike in groupby(days, lambda day_scope: day_scope.day):
             proofs += self._with_seals(scope, list(map(self._open, alike)))
         return SeriesClaim(self.state, *scope, tuple(proofs), withheld)
 
@@ -173,14 +182,17 @@ class SeriesDraft:
 
     def _show_public(self, scope: Scope) -> bool:
         """Shows the fewest public totals that tell nothing of other hours; true if any exist."""
-        time_us, has_any, empty = scope.from_us, False, dict[bytes, bool]()
+        time_us = scope.from_us
+        has_any = False
+        empty = dict[bytes, bool]()
         while time_us < scope.to_us:
             for period in periods_at(time_us):
                 key = TotalsKey(self._twin_id, self.record.name, period).encode()
                 if key not in empty:
                     empty[key] = self.read(key) is None
                 if empty[key] or period.is_hour or scope.sums_up(period.from_us, period.to_us):
-                    has_any, time_us = bool(self.show(key)) or has_any, period.to_us
+                    has_any = bool(self.show(key)) or has_any
+                    time_us = period.to_us
                     break
         return has_any
 
@@ -193,16 +205,19 @@ class SeriesDraft:
         file = None if seal is None else self.source.open(collection, day, seal)
         entries = None if file is None else self.entries(scope, record, seal)
         if entries is None:
-            seal, file, entries = None, None, self.entries(scope, record, None)
+            seal = None
+            file = None
+            entries = self.entries(scope, record, None)
         if entries is None:
             return _Opened(scope, DayProof("missing", 0, b""))
-        segments, corrected = [], list[int]()
+        segments = []
+        corrected = list[int]()
         for entry in entries:
             if keys := scope.keys_in(entry.root, entry.hours):
                 proof, counted = self._judged(scope, entry, keys)
                 segments.append(proof)
                 corrected += counted if entry.corrects else []
-        links = b"".join([each.link for each in entries])
+        links = b"".join([segment_entry.link for segment_entry in entries])
         whole = DayProof("", seal.number if seal else 0, links, (), tuple(segments))
         return _Opened(scope, whole, file, corrected)
 
@@ -212,7 +227,7 @@ class SeriesDraft:
         """Returns the segments after a seal; None unless they lead to the day's digest."""
         after = seal.segments if seal else 0
         entries = self.source.entries(scope.collection, scope.day, after)[: record.segments - after]
-        links = self.spend([each.link for each in entries])
+        links = self.spend([entry.link for entry in entries])
         try:
             checked_links(record, seal, b"".join(links))
         except LedgerError:
@@ -234,10 +249,14 @@ class SeriesDraft:
         excerpt = tree.Excerpt(entry.root, proof.excerpt)
         judge = self._judge_of(collection)
         counted, omitted = judge.leaves(self._newest, day, entry, excerpt.leaves.values())
-        refused = [RefusedLeaf(it.first_key, it.code) for it in omitted if it.code in MAKERS_CODES]
+        refused = [
+            RefusedLeaf(omission.first_key, omission.code)
+            for omission in omitted
+            if omission.code in MAKERS_CODES
+        ]
         if excerpt.hiding(keys) and self.source.is_original(collection, day, entry):
             refused.insert(0, RefusedLeaf(MISSING_KEY, Code.BAD_SEGMENT.value))
-        return replace(proof, refused=tuple(refused)), [each.key for each in counted]
+        return replace(proof, refused=tuple(refused)), [leaf.key for leaf in counted]
 
     def _with_seals(self, scope: Scope, opened: list[_Opened]) -> Iterator[DayProof]:
         """Yields the proofs of one day. A correction may concern another collection's sample."""
@@ -279,10 +298,13 @@ def _sealed_notes(opened: list[_Opened]) -> Iterator[tuple[int, int]]:
     """
     for (day, _, spans), _, seal, _ in opened:
         for span in spans:
-            keys, is_whole = [*span.keys(day), span.slot | DAY_PART], True
+            keys = [*span.keys(day), span.slot | DAY_PART]
+            is_whole = True
             for _, page in seal.pages(keys) if seal else ():
-                leaves = [it for it in page.leaves if it.key in keys] if page else []
-                is_whole = is_whole and page is not None and not any(it.blank for it in leaves)
+                leaves = [leaf for leaf in page.leaves if leaf.key in keys] if page else []
+                is_whole = is_whole and page is not None and not any(leaf.blank for leaf in leaves)
                 yield from [
-                    (it.key, len(it.notes)) for it in leaves if is_whole or it.key != keys[-1]
+                    (leaf.key, len(leaf.notes))
+                    for leaf in leaves
+                    if is_whole or leaf.key != keys[-1]
                 ]

@@ -66,24 +66,28 @@ Facts = dict[str, Any]
 
 def check_case(claim: CaseClaim, head: Checkpoint) -> CheckedClaim:
     """Checks the claim of a case."""
-    state_headers = [check_included(head, each.block) for each in claim.states]
-    block_headers = [check_included(head, each.block) for each in claim.blocks]
-    times_us = {each.height: each.time_us for each in (*state_headers, *block_headers)}
+    state_headers = [check_included(head, state.block) for state in claim.states]
+    block_headers = [check_included(head, receipts.block) for receipts in claim.blocks]
+    times_us = {
+        block_header.height: block_header.time_us
+        for block_header in (*state_headers, *block_headers)
+    }
     with errors_as(Code.PROOF_STATE):
         _check_form(claim, state_headers)
     states = [_state(*each, times_us) for each in zip(state_headers, claim.states, strict=True)]
     with errors_as(Code.PROOF_STATE):
-        for each in claim.states[-1].values:
-            check_value(state_headers[-1], each)
+        for proof in claim.states[-1].values:
+            check_value(state_headers[-1], proof)
         models, series = _records(claim.states[-1])
         custody = _custody(claim)
-    meanings, private = _Meanings(models), _private_series(claim, head)
+    meanings = _Meanings(models)
+    private = _private_series(claim, head)
     with errors_as(Code.PROOF_TRANSACTION):
-        check_ascending([each.height for each in block_headers])
+        check_ascending([block_header.height for block_header in block_headers])
         happenings = [
-            each
+            happening
             for header, block in zip(block_headers, claim.blocks, strict=True)
-            for each in _happenings(header, block)
+            for happening in _happenings(header, block)
         ]
     for totals in series:
         totals.update(meanings.of_series(states, happenings, totals))
@@ -94,38 +98,42 @@ def check_case(claim: CaseClaim, head: Checkpoint) -> CheckedClaim:
             "values": _courses(states, meanings),
             "series": series,
             "models": list(models),
-            "model_labels": {key: _label(each.labels) for key, each in models.items()},
+            "model_labels": {key: _label(model.labels) for key, model in models.items()},
             **timeline_and_links(claim.id, happenings, states, series),
         }
         if custody:
             facts["custody"] = [
-                to_json(each) | {"text": say("custody", claim.id, each)} for each in custody
+                to_json(entry) | {"text": say("custody", claim.id, entry)} for entry in custody
             ]
         if clauses := dict(_clauses(happenings)):
             facts["clauses"] = clauses
         if private:
-            facts["private_series"] = [each.to_json() for each in private]
-            facts["complete"] = all(each.is_complete for each in private)
+            facts["private_series"] = [proven_series.to_json() for proven_series in private]
+            facts["complete"] = all(proven_series.is_complete for proven_series in private)
             facts["makers_word"] = makers_word(private)
-        facts["discloses"] = _disclosure(claim, facts, [it.applied for it in happenings])
-    headers = (*state_headers, *block_headers, *[each.header for each in private])
-    newest = max(headers, key=lambda each: each.height)
+        facts["discloses"] = _disclosure(
+            claim, facts, [happening.applied for happening in happenings]
+        )
+    headers = (*state_headers, *block_headers, *[proven_series.header for proven_series in private])
+    newest = max(headers, key=lambda block_header: block_header.height)
     return checked_claim("case", newest, facts, **of_case(facts))
 
 
 def _disclosure(claim: CaseClaim, facts: Facts, operations: list[Applied]) -> list[str]:
     keys: dict[str, set[str]] = {}
     for twin in (twin for state in claim.states for twin in state.twins):
-        keys.setdefault(twin.id, set()).update(it.leaf.key.decode() for it in twin.leaves)
-    receipts = [Receipt.decode(it.receipt) for block in claim.blocks for it in block.receipts]
+        keys.setdefault(twin.id, set()).update(leaf.leaf.key.decode() for leaf in twin.leaves)
+    receipts = [
+        Receipt.decode(receipt.receipt) for block in claim.blocks for receipt in block.receipts
+    ]
     return sentences("case_disclosure", of_case(facts), keys, operations, receipts)
 
 
 def _private_series(claim: CaseClaim, head: Checkpoint) -> list[ProvenSeries]:
-    private = [read_series(each, head) for each in claim.private]
+    private = [read_series(series_claim, head) for series_claim in claim.private]
     with errors_as(Code.PROOF_STATE):
-        check_ascending([each.record.name for each in private])
-    if any(each.twin_id != claim.id for each in private):
+        check_ascending([series.record.name for series in private])
+    if any(series.twin_id != claim.id for series in private):
         raise LedgerError(Code.PROOF_STATE, "it has a private series of another twin")
     return private
 
@@ -133,14 +141,14 @@ def _private_series(claim: CaseClaim, head: Checkpoint) -> list[ProvenSeries]:
 def _check_form(claim: CaseClaim, headers: Sequence[BlockHeader]) -> None:
     if len(headers) > STATES_MAX:
         raise LedgerError(Code.PROOF_STATE, f"a case has at most {STATES_MAX} states")
-    check_ascending([each.height for each in headers])
+    check_ascending([header.height for header in headers])
     if not any(twin.id == claim.id for state in claim.states for twin in state.twins):
         raise LedgerError(Code.PROOF_STATE, "none of its states has the twin that it is about")
     if any(state.values for state in claim.states[:-1]):
         raise LedgerError(Code.PROOF_STATE, "only its last state may have values")
     for state in claim.states:
-        check_ascending([each.id.encode() for each in state.twins])
-        check_ascending([each.key for each in state.values])
+        check_ascending([proof.id.encode() for proof in state.twins])
+        check_ascending([proof.key for proof in state.values])
 
 
 def _state(header: BlockHeader, state: BlockState, times_us: Mapping[int, int]) -> Facts:
@@ -148,7 +156,7 @@ def _state(header: BlockHeader, state: BlockState, times_us: Mapping[int, int]) 
         "height": header.height,
         "time_us": header.time_us,
         "until_us": times_us.get(header.height + 1, header.time_us),
-        "twins": [checked_part(header, each) for each in state.twins],
+        "twins": [checked_part(header, twin) for twin in state.twins],
     }
 
 
@@ -156,16 +164,16 @@ def _records(state: BlockState) -> tuple[dict[str, Model], list[Facts]]:
     """Returns the models by id, and the totals of each series, from a state's checked values."""
     of_models: list[ValueProof] = []
     by_series: dict[tuple[str, str], list[ValueProof]] = {}
-    for each in state.values:
-        rest = each.key.partition(b"/")[2].decode("ascii", "replace")
-        if each.key.startswith(MODELS) and each.value is not None:
-            of_models.append(each)
-        elif each.key.startswith(TOTALS):
-            by_series.setdefault(TotalsKey.parse(rest)[:2], []).append(each)
-        elif each.key.startswith(CORRECTIONS):
-            by_series.setdefault(split_hour_record_key(rest)[0][:2], []).append(each)
-        elif not each.key.startswith(ENTRIES):
-            raise LedgerError(Code.PROOF_STATE, f"{quoted(each.key)} has no part in a case")
+    for proof in state.values:
+        rest = proof.key.partition(b"/")[2].decode("ascii", "replace")
+        if proof.key.startswith(MODELS) and proof.value is not None:
+            of_models.append(proof)
+        elif proof.key.startswith(TOTALS):
+            by_series.setdefault(TotalsKey.parse(rest)[:2], []).append(proof)
+        elif proof.key.startswith(CORRECTIONS):
+            by_series.setdefault(split_hour_record_key(rest)[0][:2], []).append(proof)
+        elif not proof.key.startswith(ENTRIES):
+            raise LedgerError(Code.PROOF_STATE, f"{quoted(proof.key)} has no part in a case")
     if len(of_models) > MODELS_MAX:
         raise LedgerError(Code.PROOF_STATE, f"a case has at most {MODELS_MAX} models")
     check_readable(models := StateClaim(state.block, tuple(of_models)))
@@ -175,17 +183,17 @@ def _records(state: BlockState) -> tuple[dict[str, Model], list[Facts]]:
         if totals is None:
             raise LedgerError(Code.PROOF_STATE, "it has a correction without its totals")
         series.append(totals.to_json())
-    return {each.model.id: each.model for each in models_in(models)}, series
+    return {model.model.id: model.model for model in models_in(models)}, series
 
 
 def _custody(claim: CaseClaim) -> list[CustodyEntry]:
-    values = {each.key: each.value for each in claim.states[-1].values}
+    values = {proof.key: proof.value for proof in claim.states[-1].values}
     return [entry for _, entry in run_of_entries(claim.id, values)]
 
 
 def _clauses(happenings: Sequence[Happening]) -> Iterator[tuple[str, str]]:
     """Yields the words for each added version of a rule that has raised one of the alarms."""
-    applied = [each.applied for each in happenings]
+    applied = [happening.applied for happening in happenings]
     raisers = {who for it in applied if it.operation.HasField("raise_event") for who in it.authors}
     for each in applied:
         added = each.operation.add_rule
@@ -203,7 +211,7 @@ class _Meanings:
 
     def __init__(self, models: Mapping[str, Model]) -> None:
         self._models = models
-        self._needs = {key: read_model(each).needs for key, each in models.items()}
+        self._needs = {key: read_model(model).needs for key, model in models.items()}
         self._parts: dict[str, dict[str, Part]] = {}
 
     def of(self, model_id: str, path: str) -> Facts:
@@ -221,7 +229,7 @@ class _Meanings:
     ) -> Facts:
         """The same for a series, if its twin has one model from its first sample to its last."""
         twins = (it for state in states for it in state["twins"] if it["id"] == totals["twin"])
-        model_ids = {it["version"]: it["model"] for it in twins}
+        model_ids = {twin["version"]: twin["model"] for twin in twins}
         for _, _, (_, event, operation, _, _) in happenings:
             field = operation.WhichOneof("kind") or ""
             if event.subject == totals["twin"] and field in ("create_twin", "migrate_twin"):
@@ -250,7 +258,8 @@ def _courses(states: Sequence[Facts], meanings: _Meanings) -> list[Facts]:
                 naming = {"twin": twin["id"], "section": leaf["section"], "path": leaf["path"]}
                 key = twin["id"], leaf["section"], leaf["path"]
                 course = courses.setdefault(key, {**naming, "points": []})
-                meaning, points = meanings.of(twin["model"], leaf["path"]), course["points"]
+                meaning = meanings.of(twin["model"], leaf["path"])
+                points = course["points"]
                 if points and points[-1]["origin"] == leaf["origin"]:
                     points.pop()
                 course["label"] = meaning["label"]
@@ -279,15 +288,17 @@ def check_receipts(header: BlockHeader, block: BlockReceipts) -> None:
     """Checks that receipts are in their block, and in its order."""
     for proof in block.receipts:
         check_leaf(header.receipts_root, proof.receipt, decode_path(proof.path), proof.sides)
-    check_ascending(position_of(it.sides, len(it.path) // _HASH_BYTES) for it in block.receipts)
+    check_ascending(
+        position_of(receipt.sides, len(receipt.path) // _HASH_BYTES) for receipt in block.receipts
+    )
 
 
 def _happenings(header: BlockHeader, block: BlockReceipts) -> Iterator[Happening]:
     check_receipts(header, block)
     for proof in block.receipts:
         receipt = Receipt.decode(proof.receipt)
-        for each in disclosed_operations(receipt, proof):
-            yield Happening(header, receipt.transaction_id, each)
+        for operation in disclosed_operations(receipt, proof):
+            yield Happening(header, receipt.transaction_id, operation)
 
 
 def disclosed_operations(receipt: Receipt, proof: ReceiptProof) -> Iterator[Applied]:

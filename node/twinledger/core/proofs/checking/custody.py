@@ -23,7 +23,7 @@ def run_of_entries(
     """
     texts = [key.rpartition(b"#")[2] for key in values if key.startswith(ENTRIES)]
     require(len(texts) <= ENTRIES_MAX, f"it has over {ENTRIES_MAX:,} hand-overs")
-    first = min((int(it) for it in texts if _NUMBER.fullmatch(it)), default=1)
+    first = min((int(text) for text in texts if _NUMBER.fullmatch(text)), default=1)
     raws = {at: values.get(entry_key(twin_id, at)) for at in range(first, first + len(texts))}
     require(all(raws.values()), "it lacks a hand-over of its period")
     return [(at, CustodyEntry.decode(raw or b"")) for at, raw in raws.items()]

@@ -40,7 +40,9 @@ class Comparison:
     """
 
     def __init__(self, day: int, key: int, binding: SeriesBinding) -> None:
-        self._key, slot, part = key, slot_of(key), key & PART_MASK
+        self._key = key
+        slot = slot_of(key)
+        part = key & PART_MASK
         from_us = (day * HOURS + part) * HOUR_US
         to_us = from_us + HOUR_US
         span = Span(split_key(key).binding, slot, binding, from_us, to_us, to_us)
@@ -66,7 +68,8 @@ class Comparison:
             figures = [list(Figures.together(hours))] if hours else []
             require(encode(notes) != encode(figures), "the seal agrees with its hours")
             return "day"
-        sealed, sent = excerpt.leaves.get(self._key, Leaf(0)), self._sent(excerpt, covered, proof)
+        sealed = excerpt.leaves.get(self._key, Leaf(0))
+        sent = self._sent(excerpt, covered, proof)
         require(sealed.body(b"") != sent.body(b""), "the seal agrees with its segments")
         self.hours = sealed.figures, sent.figures
         return "hour"
@@ -76,9 +79,9 @@ class Comparison:
         key, (day, _, [span]), leaves = self._key, self.scope, []
         notes = [*notes_at(sealed, MISSING_KEY), *notes_at(sealed, span.slot | OMITTED_PART)]
         omitted = {
-            it.segment
-            for it in map(Omission.read, notes)
-            if it.first_key <= key <= it.last_key and it.hours & span.hours(day)
+            omission.segment
+            for omission in map(Omission.read, notes)
+            if omission.first_key <= key <= omission.last_key and omission.hours & span.hours(day)
         }
         for entry, excerpt, segment in excerpts.checked_segments(self.scope, links, proof.segments):
             require(not segment.refused, "a refusal fits no leaf")
@@ -92,10 +95,12 @@ class Comparison:
 
 def check_false_seal(claim: FalseSealClaim, head: Checkpoint) -> CheckedClaim:
     """Checks the claim that a seal is false."""
-    records, proof, part = Records(claim.state, head), claim.proof, claim.key & PART_MASK
+    records = Records(claim.state, head)
+    proof = claim.proof
+    part = claim.key & PART_MASK
     with errors_as(Code.PROOF_STATE):
         slots = records.series.slots(claim.state.number)
-        kept = {slot: each for slot, each in slots.items() if not each.erased}
+        kept = {slot: binding for slot, binding in slots.items() if not binding.erased}
         is_named = slot_of(claim.key) in kept and part <= DAY_PART and not proof.lacks
         require(is_named, "it names no leaf that a seal must have")
         comparison = Comparison(claim.day, claim.key, kept[slot_of(claim.key)])
@@ -116,7 +121,7 @@ def check_false_seal(claim: FalseSealClaim, head: Checkpoint) -> CheckedClaim:
         ],
         "sealed": comparison.hours[0]._asdict(),
         "sent": comparison.hours[1]._asdict(),
-        "disclosed": sum(each.samples + each.notes for each in comparison.hours),
+        "disclosed": sum(figures.samples + figures.notes for figures in comparison.hours),
     }
     about = {"number": seal.number, "collection": comparison.scope.collection, "day": claim.day}
     return checked_claim("false_seal", records.header, facts, root=seal.root, **about)

@@ -32,7 +32,7 @@ def check_history(claim: HistoryClaim, head: Checkpoint) -> CheckedClaim:
     _check_complete(claim, twin)
     with errors_as(Code.PROOF_HISTORY):
         authors = _checked_transactions(claim)
-        effects = check_effects(claim.effects, [each.transaction for each in claim.updates])
+        effects = check_effects(claim.effects, [item.transaction for item in claim.updates])
         updates = _update_facts(claim, authors, effects)
     pruned = sum(update["pruned"] for update in updates)
     facts: dict[str, Any] = {"twin": {**twin_facts(twin), **content}, "updates": updates}
@@ -54,19 +54,19 @@ def _check_complete(claim: HistoryClaim, twin: TwinRecord) -> None:
 
 def _checked_transactions(claim: HistoryClaim) -> dict[bytes, tuple[str, ...]]:
     """Checks the disclosed transactions and returns their authors, by transaction id."""
-    by_id = {transaction_id(each.body): each for each in claim.transactions}
+    by_id = {transaction_id(transaction.body): transaction for transaction in claim.transactions}
     expected = [id_ for id_ in dict.fromkeys(u.transaction for u in claim.updates) if id_ in by_id]
     if list(by_id) != expected or len(by_id) != len(claim.transactions):
         raise LedgerError(Code.PROOF_HISTORY, "its transactions are not those of its updates")
-    return {id_: signed_transactions.check(each) for id_, each in by_id.items()}
+    return {id_: signed_transactions.check(transaction) for id_, transaction in by_id.items()}
 
 
 def _update_facts(
     claim: HistoryClaim, authors: dict[bytes, tuple[str, ...]], effects: dict[bytes, EffectRecord]
 ) -> list[dict[str, Any]]:
     operations = {
-        id_: dict(enumerate(operation_messages(each.body)))
-        for id_, each in zip(authors, claim.transactions, strict=True)
+        id_: dict(enumerate(operation_messages(transaction.body)))
+        for id_, transaction in zip(authors, claim.transactions, strict=True)
     }
     facts = []
     for version, update in enumerate(claim.updates, start=1):

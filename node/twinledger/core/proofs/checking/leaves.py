@@ -58,7 +58,7 @@ def _content_fields(leaf: DisclosedLeaf) -> dict[str, Any]:
     """Returns the fields of a private property or file as the SDK's record has them in JSON."""
     with errors_as(Code.PROOF_PROPERTY):
         [content] = state_kinds.twin_content("", [(leaf.key, leaf.record)])["contents"]
-    if any(type(it) is not str for it in content.readers) or (
+    if any(type(reader) is not str for reader in content.readers) or (
         content.erased and not content.erasure
     ):
         raise _malformed()
@@ -110,11 +110,13 @@ def leaves_json(leaves: tuple[DisclosedLeaf, ...]) -> dict[str, Any]:
 
 def _record(leaf: DisclosedLeaf) -> tuple[Origin, dict[str, CanonicalValue]]:
     with errors_as(Code.PROOF_PROPERTY):
-        kind, record = check_leaf_key(leaf.key), decode(leaf.record)
+        kind = check_leaf_key(leaf.key)
+        record = decode(leaf.record)
         if not isinstance(record, dict):
             raise _malformed()
         # A newer protocol may add fields. Those that this version knows must have their types.
-        salted, longer = {**record, "salt": leaf.salt}, kind.longer_form
+        salted = {**record, "salt": leaf.salt}
+        longer = kind.longer_form
         form = longer if longer is not None and salted.keys() >= set(longer.keys) else kind.form
         if not form.fits(salted):
             raise _malformed()

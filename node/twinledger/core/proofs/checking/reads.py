@@ -66,7 +66,7 @@ def check_block(claim: BlockClaim, head: Checkpoint) -> CheckedClaim:
         if not is_paired or not receipts_match(claim.receipts, header.receipts_root):
             raise LedgerError(Code.PROOF_TRANSACTION, "the block has other receipts")
         receipts = [Receipt.decode(raw) for raw in claim.receipts]
-    facts = {"transactions": [_outcome(each) for each in receipts]}
+    facts = {"transactions": [_outcome(receipt) for receipt in receipts]}
     return checked_claim("block", header, facts, entries=receipts)
 
 
@@ -83,8 +83,8 @@ def check_state(claim: StateClaim, head: Checkpoint) -> CheckedClaim:
     with errors_as(Code.PROOF_STATE):
         totals = totals_in(claim)
     values = {
-        exact_ascii(each.key): None if each.value is None else each.value.hex()
-        for each in claim.values
+        exact_ascii(proof.key): None if proof.value is None else proof.value.hex()
+        for proof in claim.values
     }
     facts = {"values": values} | ({"totals": totals.to_json()} if totals else {})
     return checked_claim("state", header, facts, values=claim.values, totals=totals)
@@ -94,25 +94,30 @@ def check_parts(claim: PartsClaim, head: Checkpoint) -> CheckedClaim:
     """Checks the claim of twins' records and some of their properties and relationships."""
     header = check_included(head, claim.block)
     with errors_as(Code.PROOF_STATE):
-        check_ascending([each.id.encode() for each in claim.twins])
-    twins = [checked_part(header, each) for each in claim.twins]
-    return checked_claim("parts", header, {"twins": twins}, twins=[{"twin": it} for it in twins])
+        check_ascending([twin.id.encode() for twin in claim.twins])
+    twins = [checked_part(header, twin) for twin in claim.twins]
+    return checked_claim(
+        "parts", header, {"twins": twins}, twins=[{"twin": twin} for twin in twins]
+    )
 
 
 def check_transactions(claim: TransactionsClaim, head: Checkpoint) -> CheckedClaim:
     """Checks the claim of some blocks' transactions and their outcomes."""
-    headers = [check_included(head, each.block) for each in claim.blocks]
+    headers = [check_included(head, block_outcomes.block) for block_outcomes in claim.blocks]
     with errors_as(Code.PROOF_TRANSACTION):
         if not headers:
             raise LedgerError(Code.PROOF_TRANSACTION, "it shows no block")
         check_ascending([header.height for header in headers])
     outcomes = [
         outcome
-        for header, each in zip(headers, claim.blocks, strict=True)
-        for outcome in _checked_outcomes(header, each)
+        for header, block_outcomes in zip(headers, claim.blocks, strict=True)
+        for outcome in _checked_outcomes(header, block_outcomes)
     ]
     pairs = zip(headers, claim.blocks, strict=True)
-    blocks = [{"header": header, "outcomes": each.transactions} for header, each in pairs]
+    blocks = [
+        {"header": header, "outcomes": block_outcomes.transactions}
+        for header, block_outcomes in pairs
+    ]
     return checked_claim("transactions", headers[-1], {"transactions": outcomes}, blocks=blocks)
 
 
@@ -134,12 +139,15 @@ def check_readable(claim: Claim) -> None:
                     signed_transactions.authors(signed_transactions.split(raw))
         elif isinstance(claim, TransactionsClaim):
             effects += [
-                raw for it in claim.blocks for each in it.transactions for raw in each.effects
+                raw
+                for outcomes in claim.blocks
+                for transaction in outcomes.transactions
+                for raw in transaction.effects
             ]
         elif isinstance(claim, StateClaim):
-            for record, each in zip(summaries.models_in(claim), claim.values, strict=False):
+            for record, proof in zip(summaries.models_in(claim), claim.values, strict=False):
                 # Protobuf also takes None, or 1 for True, which the ledger never writes.
-                fields: Any = decode(each.value or b"")
+                fields: Any = decode(proof.value or b"")
                 if read_model(record.model).encoded != encode(fields["definition"]):
                     raise LedgerError(Code.PROOF_STATE, "the record of a model")
         for raw in effects:
@@ -149,9 +157,9 @@ def check_readable(claim: Claim) -> None:
 def check_values(header: BlockHeader, disclosed: Sequence[ValueProof]) -> None:
     """Checks state values, which must be in order, or raises PROOF_STATE."""
     with errors_as(Code.PROOF_STATE):
-        check_ascending([each.key for each in disclosed])
-        for each in disclosed:
-            check_value(header, each)
+        check_ascending([value_proof.key for value_proof in disclosed])
+        for proof in disclosed:
+            check_value(header, proof)
 
 
 def check_value(header: BlockHeader, disclosed: ValueProof) -> None:
@@ -173,14 +181,16 @@ def checked_part(header: BlockHeader, disclosed: PartProof) -> dict[str, Any]:
         twin = TwinRecord.decode(twin_id, disclosed.record)
     with errors_as(Code.PROOF_PROPERTY):
         check_ascending([each.leaf.key for each in disclosed.leaves])
-        for each in disclosed.leaves:
-            leaf = leaves.twin_leaf(each.leaf)
-            verify_leaf(twin.property_root, leaf, StateProof.decode(each.proof))
+        for leaf_proof in disclosed.leaves:
+            leaf = leaves.twin_leaf(leaf_proof.leaf)
+            verify_leaf(twin.property_root, leaf, StateProof.decode(leaf_proof.proof))
     return {**twin_facts(twin), **leaves.leaves_json(tuple(each.leaf for each in disclosed.leaves))}
 
 
 def _checked_outcomes(header: BlockHeader, disclosed: BlockOutcomes) -> list[dict[str, Any]]:
-    checked = [transactions.check_outcome(header, each) for each in disclosed.transactions]
+    checked = [
+        transactions.check_outcome(header, transaction) for transaction in disclosed.transactions
+    ]
     with errors_as(Code.PROOF_TRANSACTION):
         check_ascending(
             [

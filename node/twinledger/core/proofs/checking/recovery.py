@@ -62,7 +62,8 @@ def at_fork(recovery: RecoveryFile, verify_head: HeadVerifier) -> TrustState:
         LedgerError: PROOF_RECOVERY if the proof is of another head than the fork; the errors of
             ``verify_head``.
     """
-    trust, fork = verify_head(recovery.fork.proof, recovery.chain_id), recovery.fork
+    trust = verify_head(recovery.fork.proof, recovery.chain_id)
+    fork = recovery.fork
     if trust.head is None or (trust.head.size, trust.head.root) != (fork.size, fork.root):
         raise LedgerError(Code.PROOF_RECOVERY, "its proof is not for the head at its fork")
     return trust
@@ -84,7 +85,9 @@ def check_not_truncated(height: int, certificate: Certificate, opened: TrustStat
     if recovery is None or epoch_of(certificate.checkpoint.origin) >= recovery.epoch:
         return
     if height > recovery.fork.height:
-        raise truncated(height, recovery, [each.name for each in certificate.cosignatures])
+        raise truncated(
+            height, recovery, [cosignature.name for cosignature in certificate.cosignatures]
+        )
 
 
 def truncated(height: int, recovery: RecoveryFile, witnesses: Sequence[str] = ()) -> LedgerError:

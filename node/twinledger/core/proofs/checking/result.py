@@ -104,7 +104,7 @@ class Proven:
     def signers(self) -> tuple[tuple[str, int], ...]:
         """The witnesses that signed the head, each with its time in seconds since 1970."""
         cosignatures = self.certificate.cosignatures
-        return tuple((each.name, each.timestamp_s) for each in cosignatures)
+        return tuple((cosignature.name, cosignature.timestamp_s) for cosignature in cosignatures)
 
     @property
     def summary(self) -> tuple[str, ...]:
@@ -123,7 +123,7 @@ class Proven:
     def signatures(self) -> tuple[tuple[str, str], ...]:
         """Each member that could sign, with plain words on whether it did."""
         members = (seat.member for seat in self.witness_set.seats)
-        return tuple((name(each), say("signature", self, each)) for each in members)
+        return tuple((name(member), say("signature", self, member)) for member in members)
 
     @property
     def quorum_sentence(self) -> str:

@@ -59,8 +59,8 @@ class Records:
         check_values(self.header, state.values)
         checked_part(self.header, state.twin)
         self.twin_id = names.twin_id(state.twin.id)
-        self.values = {each.key: each.value for each in state.values}
-        keys = [each.leaf.key.decode() for each in state.twin.leaves]
+        self.values = {proof.key: proof.value for proof in state.values}
+        keys = [leaf.leaf.key.decode() for leaf in state.twin.leaves]
         require(len(keys) == 1 and keys[0].startswith(private_leaf_key("")), "it has no series")
         with errors_as(Code.PROOF_STATE):
             record: Any = decode(state.twin.leaves[0].leaf.record)
@@ -103,7 +103,8 @@ def read_series(claim: SeriesClaim, head: Checkpoint | None) -> ProvenSeries:
     Raises:
         LedgerError: PROOF_INCLUSION, PROOF_STATE, PROOF_PROPERTY.
     """
-    records, scope = Records(claim.state, head), Scope(claim.from_us, claim.to_us, claim.detail)
+    records = Records(claim.state, head)
+    scope = Scope(claim.from_us, claim.to_us, claim.detail)
     gaps: list[Gap] = []
     try:
         scope.check()
@@ -119,7 +120,7 @@ def read_series(claim: SeriesClaim, head: Checkpoint | None) -> ProvenSeries:
             for group in _groups(spans):
                 tally.add(content, group)
         totals, hours = tally.totals()
-    lacking = merged(gaps + [each for day in contents for each in day.gaps])
+    lacking = merged(gaps + [gap for day in contents for gap in day.gaps])
     return ProvenSeries(
         header=records.header,
         twin_id=records.twin_id,
@@ -127,15 +128,15 @@ def read_series(claim: SeriesClaim, head: Checkpoint | None) -> ProvenSeries:
         detail=claim.detail,
         totals=replace(totals, gaps=lacking),
         hours=hours,
-        samples=tuple([it for _, hour in sorted(tally.samples.items()) for it in hour]),
+        samples=tuple([sample for _, hour in sorted(tally.samples.items()) for sample in hour]),
         corrections=tuple(tally.corrections),
         authors=tuple(sorted({name for day in contents for name in day.authors})),
         unproven_rights=tuple(sorted({name for day in contents for name in day.unproven_rights})),
-        seals=tuple([each for day in contents for each in day.seals]),
+        seals=tuple([seal for day in contents for seal in day.seals]),
         gaps=lacking,
         public=sum(each.count for each in public),
-        disclosed=sum(each.disclosed for each in contents),
-        leaves={each.day: dict(each.leaves) for each in contents},
+        disclosed=sum(day_content.disclosed for day_content in contents),
+        leaves={day_content.day: dict(day_content.leaves) for day_content in contents},
     )
 
 
@@ -143,12 +144,13 @@ def disclosed_bindings(claim: SeriesClaim) -> set[int]:
     """Returns the numbers of the bindings of which a checked claim can show anything."""
     scope = Scope(claim.from_us, claim.to_us, claim.detail)
     spans = scope.spans(Records(claim.state, None).series, claim.state.number)
-    return {each.number for each in disclosed_spans(claim, spans, [])}
+    return {span.number for span in disclosed_spans(claim, spans, [])}
 
 
 def disclosed_spans(claim: SeriesClaim, spans: Iterable[Span], gaps: list[Gap]) -> list[Span]:
     """Returns the spans that are neither erased nor withheld, and adds a gap for each other."""
-    disclosed, withheld = [], []
+    disclosed = []
+    withheld = []
     for span in spans:
         if span.binding.erased:
             gaps.append(Gap(GapKind.ERASED, span.from_us, span.to_us))
@@ -165,8 +167,8 @@ def disclosed_spans(claim: SeriesClaim, spans: Iterable[Span], gaps: list[Gap]) 
 
 def _groups(spans: list[Span]) -> list[list[Span]]:
     """Returns the spans of the bindings with one beginning, in the order of their beginnings."""
-    ordered = sorted(spans, key=lambda each: each.binding.from_us)
-    return [[*group] for _, group in groupby(ordered, lambda each: each.binding.from_us)]
+    ordered = sorted(spans, key=lambda span: span.binding.from_us)
+    return [[*group] for _, group in groupby(ordered, lambda span: span.binding.from_us)]
 
 
 def _public_totals(records: Records, scope: Scope, gaps: list[Gap]) -> Iterator[Totals]:
@@ -177,7 +179,7 @@ def _public_totals(records: Records, scope: Scope, gaps: list[Gap]) -> Iterator[
     time_us = scope.from_us
     while time_us < scope.to_us:
         keys = [TotalsKey(records.twin_id, records.series.name, it) for it in periods_at(time_us)]
-        keys = [each for each in keys if each.encode() in records.values]
+        keys = [totals_key for totals_key in keys if totals_key.encode() in records.values]
         require(keys, "it lacks the public totals of a part of its period")
         [totals], period = of_periods(keys[:1], records.values.pop), keys[0].period
         time_us = period.to_us
@@ -193,17 +195,25 @@ def day_contents(
     claim: SeriesClaim, records: Records, scope: Scope, spans: list[Span], gaps: list[Gap]
 ) -> list[DayContent]:
     """Checks every day of some spans, and adds a gap for each that has expired."""
-    ids = sorted({each.binding.collection for each in spans})
-    collections, kept = [Collection.decode(records.take(collection_key(it))) for it in ids], []
-    for it in day_scopes(spans, collections):
-        if it.day >= first_kept_day(it.keep_days, records.header.time_us):
-            kept.append(it)
+    ids = sorted({span.binding.collection for span in spans})
+    collections = [
+        Collection.decode(records.take(collection_key(identifier))) for identifier in ids
+    ]
+    kept = []
+    for day_scope in day_scopes(spans, collections):
+        if day_scope.day >= first_kept_day(day_scope.keep_days, records.header.time_us):
+            kept.append(day_scope)
         else:
-            gaps += [Gap.of_hours(GapKind.EXPIRED, it.day, each.hours(it.day)) for each in it.spans]
+            gaps += [
+                Gap.of_hours(GapKind.EXPIRED, day_scope.day, span.hours(day_scope.day))
+                for span in day_scope.spans
+            ]
     require(len(kept) == len(claim.days), "it has other days than its period needs")
     contents = {it.day: DayContent(scope, it.day) for it in kept}
-    for it, proof in zip(kept, claim.days, strict=True):
-        contents[it.day].add(it, Day.decode(records.take(day_key(it.collection, it.day))), proof)
+    for day_scope, proof in zip(kept, claim.days, strict=True):
+        contents[day_scope.day].add(
+            day_scope, Day.decode(records.take(day_key(day_scope.collection, day_scope.day))), proof
+        )
     return list(contents.values())
 
 
@@ -219,9 +229,12 @@ class _Tally:
     def add(self, content: DayContent, group: list[Span]) -> None:
         """Adds a day of the bindings with one beginning."""
         day_us = content.day * DAY_US
-        has_days = self._add_figures(content, [it.slot | DAY_PART for it in group], day_us, DAY_US)
+        has_days = self._add_figures(
+            content, [span.slot | DAY_PART for span in group], day_us, DAY_US
+        )
         for hour in range(HOURS):
-            keys, from_us = [it.slot | hour for it in group], day_us + hour * HOUR_US
+            keys = [span.slot | hour for span in group]
+            from_us = day_us + hour * HOUR_US
             is_summed = self._add_figures(content, keys, from_us, HOUR_US) or has_days
             if leaves := [leaf for key in keys for leaf in content.leaves.get(key, ())]:
                 is_corrected = any(each.notes for each in leaves)
@@ -239,7 +252,7 @@ class _Tally:
     def _add_leaves(self, content: DayContent, leaves: list[Leaf], from_us: int) -> None:
         hour = corrected(leaves)
         records = [
-            Correction(tuple([each.change for each in alike]), reason, 0, origin)
+            Correction(tuple([correction.change for correction in alike]), reason, 0, origin)
             for (reason, origin), alike in groupby(hour.corrections, lambda c: (c.reason, c.origin))
         ]
         self.corrections += records
@@ -259,13 +272,16 @@ class _Tally:
 
     def totals(self) -> tuple[Totals, tuple[Totals, ...]]:
         """Returns the totals of the period, and those of its hours if they were asked for."""
-        scope, periods = self._scope, []
+        scope = self._scope
+        periods = []
         filled = sorted((it for it in self._parts if it.count or it.corrections), key=_period)
         for (from_us, _), alike in groupby(filled, _period):
-            parts, digest = list(alike), b""
+            parts = list(alike)
+            digest = b""
             if scope.detail == "samples":
                 own = self.samples[from_us]
-                times_us, values = [it.time_us for it in own], [it.value for it in own]
+                times_us = [sample.time_us for sample in own]
+                values = [sample.value for sample in own]
                 digest = chain_samples(parts[0].digest or ZERO_HASH, times_us, values)
             periods.append(replace(combined(parts), first_version=0, last_version=0, digest=digest))
         days = [combined([*it]) for _, it in groupby(periods, lambda each: each.from_us // DAY_US)]

@@ -44,28 +44,31 @@ class SeveralSeries(NamedTuple):
 
 def records_in(twin: PartProof) -> list[PrivateSeries]:
     """Returns the series of a claim, ordered by their numbers."""
-    leaves: dict[bytes, Any] = {it.leaf.key: decode(it.leaf.record) for it in twin.leaves}
+    leaves: dict[bytes, Any] = {leaf.leaf.key: decode(leaf.leaf.record) for leaf in twin.leaves}
     records = [PrivateSeries.read(twin.id, key.decode(), it) for key, it in leaves.items()]
-    return sorted(records, key=lambda each: each.number)
+    return sorted(records, key=lambda series: series.number)
 
 
 def spans_of(scope: Scope, records: Iterable[PrivateSeries], twin_number: int) -> Iterator[Span]:
     """Yields the spans of several series. Their numbers have 256 times the series' added."""
     for record in records:
-        for it in scope.spans(record, twin_number):
-            yield it._replace(number=KeyParts(0, record.number, it.number).key >> BINDING_SHIFT)
+        for span in scope.spans(record, twin_number):
+            yield span._replace(number=KeyParts(0, record.number, span.number).key >> BINDING_SHIFT)
 
 
 def read_several(claim: SeriesClaim, head: Checkpoint | None) -> SeveralSeries:
     """Checks such a claim as `read_series` does."""
-    twin, scope = claim.state.twin, Scope(claim.from_us, claim.to_us, "samples")
+    twin = claim.state.twin
+    scope = Scope(claim.from_us, claim.to_us, "samples")
     scope.check()
     state = Records(replace(claim.state, twin=replace(twin, leaves=twin.leaves[:1])), head)
     checked_part(state.header, twin)
-    records, gaps = {each.number: each for each in records_in(twin)}, list[Gap]()
+    records = {record.number: record for record in records_in(twin)}
+    gaps = list[Gap]()
     spans = disclosed_spans(claim, spans_of(scope, records.values(), claim.state.number), gaps)
     groups = {
-        it.slot: (records[split_key(it.slot).series].name, it.binding.from_us) for it in spans
+        span.slot: (records[split_key(span.slot).series].name, span.binding.from_us)
+        for span in spans
     }
     leaves = defaultdict[tuple[int, int, str, int], list[Leaf]](list)
     contents = [*day_contents(claim, state, scope, spans, gaps)]
@@ -74,8 +77,8 @@ def read_several(claim: SeriesClaim, head: Checkpoint | None) -> SeveralSeries:
         for key in sorted(content.leaves):
             leaves[content.day, key & PART_MASK, *groups[slot_of(key)]] += content.leaves[key]
     return SeveralSeries(
-        [(it[2], corrected(leaves[it])) for it in sorted(leaves)],
+        [(leaf[2], corrected(leaves[leaf])) for leaf in sorted(leaves)],
         merged(gaps),
-        tuple([each for day in contents for each in day.seals]),
-        {each.day: each.leaves for each in contents},
+        tuple([seal for day in contents for seal in day.seals]),
+        {day_content.day: day_content.leaves for day_content in contents},
     )

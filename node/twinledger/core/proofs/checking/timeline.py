@@ -99,7 +99,8 @@ def _writes(happening: Happening) -> Iterator[_Write]:
     keys = [change.path.partition("/")[0] for writer in writers for change in writer.changes]
     if operation.HasField("relate"):
         keys.append(f"{operation.relate.name}/{operation.relate.target_id}")
-    twin_id, authors = happening.applied.event.subject, tuple(happening.applied.authors)
+    twin_id = happening.applied.event.subject
+    authors = tuple(happening.applied.authors)
     return ((twin_id, key, happening.transaction_id.hex(), authors) for key in keys)
 
 
@@ -322,7 +323,8 @@ def _mark_consequences(timeline: Sequence[Facts]) -> None:
             own.append(entry)
         elif entry["kind"] in ("sample", "value"):
             key = entry["twin"], entry["kind"], entry["name"]
-            start, end = passed.get(key, 0), bisect_left(own, _date_of(entry), key=_date_of)
+            start = passed.get(key, 0)
+            end = bisect_left(own, _date_of(entry), key=_date_of)
             passed[key] = end
             # Of "degraded" and then "failed", either may be the failure.
             if start < end or (end and entry.get("is_status")):

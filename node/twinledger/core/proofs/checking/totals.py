@@ -38,12 +38,12 @@ class ProvenTotals(NamedTuple):
     @property
     def corrected(self) -> int:
         """The number of samples that were replaced or withdrawn, counted at each correction."""
-        return sum(each.corrections for each in self.periods)
+        return sum(totals.corrections for totals in self.periods)
 
     @property
     def not_detailed(self) -> int:
         """How many of them are in none of `corrections`."""
-        return self.corrected - sum(len(each.changes) for each in self.corrections)
+        return self.corrected - sum(len(correction.changes) for correction in self.corrections)
 
     def to_json(self) -> Any:
         """Returns the totals of the whole range, with those of each period."""
@@ -65,7 +65,7 @@ def totals_in(claim: Claim) -> ProvenTotals | None:
         LedgerError: PROOF_STATE unless they are one series' range; another code for a bad key.
     """
     values = (
-        {each.key: each.value for each in claim.values} if isinstance(claim, StateClaim) else {}
+        {proof.key: proof.value for proof in claim.values} if isinstance(claim, StateClaim) else {}
     )
     texts = [
         key[len(TOTALS) :].decode("ascii", "replace") for key in values if key.startswith(TOTALS)
@@ -76,13 +76,15 @@ def totals_in(claim: Claim) -> ProvenTotals | None:
     records = {key: raw for key, raw in values.items() if key.startswith(CORRECTIONS)}
     if len(keys) + len(records) < len(values) or keys[0][:2] != keys[-1][:2]:
         raise LedgerError(Code.PROOF_STATE, "it mixes the totals of a series with other records")
-    for one, other in pairwise(key.period for key in keys):
-        if one.to_us != other.from_us:
-            detail = f"its periods {one.name} and {other.name} overlap, or leave a gap"
+    for period, other in pairwise(key.period for key in keys):
+        if period.to_us != other.from_us:
+            detail = f"its periods {period.name} and {other.name} overlap, or leave a gap"
             raise LedgerError(Code.PROOF_STATE, detail)
     corrections = sorted((_correction(*each, keys) for each in records.items()), key=itemgetter(0))
     periods = of_periods(keys, values.get)
-    return ProvenTotals(keys[0].twin_id, keys[0].series, periods, [it for _, it in corrections])
+    return ProvenTotals(
+        keys[0].twin_id, keys[0].series, periods, [correction for _, correction in corrections]
+    )
 
 
 def _correction(
@@ -114,7 +116,8 @@ def check_samples(
     if totals is None or any(p.count and p.to_us - p.from_us > HOUR_US for p in totals.periods):
         raise LedgerError(Code.NO_HOURLY_TOTALS)
     recorded = {it.from_us: it for it in totals.periods if it.count or it.digest}
-    from_us, to_us = totals.periods[0].from_us, totals.periods[-1].to_us
+    from_us = totals.periods[0].from_us
+    to_us = totals.periods[-1].to_us
     given: dict[int, list[int]] = {hour_us: [] for hour_us in recorded}
     for index, time_us in enumerate(times_us):
         if from_us <= time_us < to_us:
@@ -122,7 +125,8 @@ def check_samples(
     faults = []
     for hour_us, indexes in sorted(given.items()):
         hour = recorded.get(hour_us) or Totals(hour_us, hour_us + HOUR_US)
-        times, contents = [times_us[i] for i in indexes], [values[i] for i in indexes]
+        times = [times_us[i] for i in indexes]
+        contents = [values[i] for i in indexes]
         if chain_samples(ZERO_HASH, times, contents) != hour.digest:
             fault = f"in the hour from {hour_text(hour_us)} {_difference(len(times), hour.count)}"
             corrected = plural(hour.corrections, "sample")
@@ -182,7 +186,7 @@ def order_for_digest(
         if drops_repeats:
             yield list({digest_of([each]): each for each in by_time}.values())
 
-    return next((each for each in orders() if digest_of(each) == digest), None)
+    return next((order for order in orders() if digest_of(order) == digest), None)
 
 
 def _difference(given: int, recorded: int) -> str:

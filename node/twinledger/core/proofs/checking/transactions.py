@@ -28,7 +28,7 @@ def check_transaction(claim: TransactionClaim, head: Checkpoint) -> CheckedClaim
         "transaction_id": receipt.transaction_id.hex(),
         "outcome": str(receipt.outcome),
         "authors": list(authors),
-        "operations": [operation_json(each) for each in operations],
+        "operations": [operation_json(operation) for operation in operations],
         "events": [_event_facts(event) for event in receipt.events],
     }
     signed = {"authors": authors, "body": {"operations": [*operations]}}

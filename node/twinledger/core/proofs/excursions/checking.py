@@ -134,7 +134,8 @@ def _bindings(
     following: Since | None = None
     (rule, number), scope = split_version_name(claim.rule), version.definition.scope
     for state in records.states:
-        twin, head = state.twin, heads[state.header.height]
+        twin = state.twin
+        head = heads[state.header.height]
         accepted = state.values.pop(acceptance_key(rule, twin.owner), None)
         followed = state.values.pop(followed_key(claim.id), None)
         is_in_scope = scope in (f"twin/{claim.id}", f"model/{twin.model}") or (
@@ -162,7 +163,8 @@ def _properties(
 ) -> Iterator[tuple[str, Any, Origin]]:
     """Yields those that were set before the readings were taken or recorded, and then stayed."""
     times_us = [us for us, _ in readings.current] or [records.last.header.time_us]
-    first_us, last_us = min(times_us), max(times_us)
+    first_us = min(times_us)
+    last_us = max(times_us)
     height = readings.height_before(first_us, last_us + 1)
     for path in clause.properties:
         leaves = (
@@ -227,7 +229,8 @@ def _stated(claim: ExcursionClaim, readings: Readings, *, as_recorded: bool) -> 
     is_ordered = all(a <= b for a, b in pairwise([claim.from_us, *times_us, claim.to_us]))
     require(is_ordered and len(own) <= STATED_MAX, "its stated figures are not of its period")
     # The first reading after a withheld period may go on with an episode of that period.
-    edges_us, read_us = {claim.from_us}, sorted(us for us, _ in readings.current)
+    edges_us = {claim.from_us}
+    read_us = sorted(us for us, _ in readings.current)
     shortened_us = [readings.from_us] * (readings.from_us > claim.from_us)
     for edge_us in (*shortened_us, *(period.to_us for period in readings.withheld)):
         at = bisect_left(read_us, edge_us)

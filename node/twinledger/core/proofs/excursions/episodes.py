@@ -69,7 +69,10 @@ class Share:
 def scan(judge: Judge, readings: Sequence[Reading], holes_us: Sequence[int]) -> list[Episode]:
     """Returns the episodes of some readings. At each of `holes_us` others may be missing."""
     episodes: list[Episode] = []
-    current, previous_us, is_dropped, holes = None, None, False, 0
+    current = None
+    previous_us = None
+    is_dropped = False
+    holes = 0
     for time_us, alike in groupby(sorted(readings, key=itemgetter(0)), itemgetter(0)):
         if holes < (holes := bisect_right(holes_us, time_us)):
             current = previous_us = None
@@ -94,7 +97,7 @@ def scan(judge: Judge, readings: Sequence[Reading], holes_us: Sequence[int]) -> 
 
 def worst(judge: Judge | None, peaks: Sequence[float | None]) -> float | None:
     """Returns the first worst of some values. Without a judge only a single one is comparable."""
-    numbers = [it for it in peaks if it is not None]
+    numbers = [peak for peak in peaks if peak is not None]
     if judge is None:
         return numbers[0] if len(numbers) == 1 else None
     return max(numbers, key=judge.badness, default=None)

@@ -42,10 +42,11 @@ class Insertion(NamedTuple):
 
 def insertions(readings: Readings, episodes: list[Episode]) -> Iterator[Insertion]:
     """Yields at most one of each episode's private readings, and one of its public ones."""
-    private, public = _Private(readings), _Public(readings, episodes)
-    for it in episodes:
-        yield from private.insertion(it)
-        yield from public.insertion(it)
+    private = _Private(readings)
+    public = _Public(readings, episodes)
+    for episode in episodes:
+        yield from private.insertion(episode)
+        yield from public.insertion(episode)
 
 
 def late_hours(versions: Mapping[int, tuple[int, int]], times_us: Iterable[int]) -> set[int]:
@@ -55,7 +56,9 @@ def late_hours(versions: Mapping[int, tuple[int, int]], times_us: Iterable[int])
         versions: The first and the last of each hour with samples, by its beginning.
         times_us: Those of the samples, hour by hour in the order of recording.
     """
-    result, least, newest_us = set[int](), float("inf"), 0
+    result = set[int]()
+    least = float("inf")
+    newest_us = 0
     for hour_us, (first, last) in sorted(versions.items(), reverse=True):
         if last > least:
             result.add(hour_us)
@@ -80,7 +83,7 @@ class _Private:
 
     def __init__(self, readings: Readings) -> None:
         samples = readings.private.samples if readings.private else ()
-        signed = [(it.time_us, it.origin.authors) for it in samples if it.origin]
+        signed = [(sample.time_us, sample.origin.authors) for sample in samples if sample.origin]
         self._signed = sorted(signed, key=lambda it: it[0])
         self._times_us = [time_us for time_us, _ in self._signed]
 
@@ -104,9 +107,13 @@ class _Public:
 
     def __init__(self, readings: Readings, episodes: list[Episode]) -> None:
         self._readings = readings
-        self._hours = {it.from_us: it for it in readings.hours if it.count}
-        times_us = [us for us, _ in readings.current[: sum(it.count for it in readings.hours)]]
-        versions = {us: (it.first_version, it.last_version) for us, it in self._hours.items()}
+        self._hours = {totals.from_us: totals for totals in readings.hours if totals.count}
+        times_us = [
+            us for us, _ in readings.current[: sum(totals.count for totals in readings.hours)]
+        ]
+        versions = {
+            us: (totals.first_version, totals.last_version) for us, totals in self._hours.items()
+        }
         self._late_us = sorted(late_hours(versions, times_us))
         self._last_us = {_hour_of(us): us for us in times_us}
         self._usual = self._by(min((it[0] for it in versions.values()), default=0))
@@ -118,7 +125,8 @@ class _Public:
 
     def _is_all_by(self, hour_us: int) -> bool:
         """Returns whether an hour is all by those who made the period's first recording."""
-        hour, authors = self._hours[hour_us], self._usual
+        hour = self._hours[hour_us]
+        authors = self._usual
         return all(
             it in self._readings.other_versions or (self._by(it) and {*self._by(it)} <= {*authors})
             for it in range(hour.first_version, hour.last_version + 1)
@@ -126,11 +134,15 @@ class _Public:
 
     def insertion(self, it: Episode) -> Iterator[Insertion]:
         """Yields what puts an episode in doubt."""
-        first_us, last_us, late_us = _hour_of(it.start_us), _hour_of(it.until_us), self._late_us
-        opening, closing = self._hours.get(first_us), self._hours.get(last_us)
+        first_us = _hour_of(it.start_us)
+        last_us = _hour_of(it.until_us)
+        late_us = self._late_us
+        opening = self._hours.get(first_us)
+        closing = self._hours.get(last_us)
         if not (opening and closing):
             return
-        warm, ending = self._by(opening.first_version), self._by(closing.last_version)
+        warm = self._by(opening.first_version)
+        ending = self._by(closing.last_version)
         own_us = late_us[bisect_left(late_us, first_us) : bisect_right(late_us, last_us)]
         doubted_us = [us for us in own_us if not (ending and self._is_all_by(us))]
         if warm and (others := _without(ending, warm)):

@@ -61,16 +61,18 @@ def check_legs(claim: ExcursionClaim, records: Records) -> tuple[list[Leg], list
         owners, until_version = _owners(claim, records, entries[0] if entries else None)
         is_proven = _is_shown(records, until_version)
         is_proven &= not (entries and _is_unordered(records, entries[0], until_version))
-        legs = [it._replace(is_proven=is_proven) for it in owners]
+        legs = [owner._replace(is_proven=is_proven) for owner in owners]
         end_us = entries[0].since_us if entries else claim.to_us
-        legs = [it for it in _since_creation(records, legs, until_version) if it.from_us < end_us]
-    for it in entries:
-        if not legs or it.receiver != legs[-1].custodian:
-            if legs and it.kind is CustodyKind.TAKE_OVER:
+        legs = [
+            leg for leg in _since_creation(records, legs, until_version) if leg.from_us < end_us
+        ]
+    for entry in entries:
+        if not legs or entry.receiver != legs[-1].custodian:
+            if legs and entry.kind is CustodyKind.TAKE_OVER:
                 legs[-1] = legs[-1]._replace(is_taken=True)
-            legs.append(Leg(it.receiver, it.since_us, it.kind.value, it.giver))
-    first = [it for it in legs if it.from_us <= claim.from_us][-1]
-    later = [it for it in legs if claim.from_us < it.from_us < claim.to_us]
+            legs.append(Leg(entry.receiver, entry.since_us, entry.kind.value, entry.giver))
+    first = [leg for leg in legs if leg.from_us <= claim.from_us][-1]
+    later = [leg for leg in legs if claim.from_us < leg.from_us < claim.to_us]
     return [first._replace(from_us=claim.from_us), *later], entries
 
 
@@ -79,7 +81,8 @@ def _entries(claim: ExcursionClaim, state: State) -> list[CustodyEntry]:
     raw = state.take(custody_key(claim.id))
     if raw is None:
         return []
-    count, run = CustodyRecord.decode(raw).entries, run_of_entries(claim.id, state.values)
+    count = CustodyRecord.decode(raw).entries
+    run = run_of_entries(claim.id, state.values)
     require(run, "it lacks a hand-over of its period")
     (first, oldest), (last, newest) = run[0], run[-1]
     begins = first == 1 or (oldest.since_us < claim.from_us and not oldest.kind.is_report)
@@ -92,40 +95,46 @@ def _entries(claim: ExcursionClaim, state: State) -> list[CustodyEntry]:
 
 def _unshown(records: Records, state: State, until_version: int) -> int:
     """Returns how many updates after a state, and before a version, have no receipt."""
-    first, versions = state.twin.version, {it.event.version for it in records.events}
-    return until_version - first - 1 - sum(first < it < until_version for it in versions)
+    first = state.twin.version
+    versions = {event.event.version for event in records.events}
+    return until_version - first - 1 - sum(first < version < until_version for version in versions)
 
 
 def _is_shown(records: Records, until_version: int) -> bool:
     """Returns whether no sale can be hidden. Another in its block would mask a single one."""
-    sales = (it for it in records.events if it.event.kind is EventKind.TWIN_TRANSFERRED)
+    sales = (event for event in records.events if event.event.kind is EventKind.TWIN_TRANSFERRED)
     return _unshown(records, records.states[0], until_version) < _SALE_AND_BACK and not any(
-        _unshown(records, state, it.event.version) > 0
-        for it in sales
-        if it.event.version <= until_version and (state := records.at(it.header.height - 1))
+        _unshown(records, state, sale.event.version) > 0
+        for sale in sales
+        if sale.event.version <= until_version and (state := records.at(sale.header.height - 1))
     )
 
 
 def _is_unordered(records: Records, entry: CustodyEntry, until_version: int) -> bool:
     """Returns whether a sale of an entry's block may precede it, since its receipt is lacking."""
     return _own_event(records, entry) is None and any(
-        it.event.kind is EventKind.TWIN_TRANSFERRED and it.event.version < until_version
-        for it in records.events
-        if it.header.height == entry.origin.height
+        event.event.kind is EventKind.TWIN_TRANSFERRED and event.event.version < until_version
+        for event in records.events
+        if event.header.height == entry.origin.height
     )
 
 
 def _since_creation(records: Records, legs: list[Leg], until_version: int) -> list[Leg]:
     """Marks the owners before the first state as unproven, if its block can have a sale."""
     first = records.states[0]
-    time_us, end = first.header.time_us, min(first.twin.version + 1, until_version)
-    others = (it.event for it in records.events if it.event.kind is not EventKind.TWIN_TRANSFERRED)
-    shown = {it.version for it in others if 1 < it.version < end}
-    earlier = [it for it in legs if it.from_us < time_us]
+    time_us = first.header.time_us
+    end = min(first.twin.version + 1, until_version)
+    others = (
+        event.event
+        for event in records.events
+        if event.event.kind is not EventKind.TWIN_TRANSFERRED
+    )
+    shown = {other.version for other in others if 1 < other.version < end}
+    earlier = [leg for leg in legs if leg.from_us < time_us]
     if not earlier or len(shown) + 2 >= end:
         return legs
     rest = [earlier[-1]._replace(from_us=time_us), *legs[len(earlier) :]]
-    return [*(it._replace(is_proven=False) for it in earlier), *rest]
+    return [*(leg._replace(is_proven=False) for leg in earlier), *rest]
 
 
 def _own_event(records: Records, entry: CustodyEntry) -> int | None:
@@ -139,7 +148,7 @@ def _before(records: Records, entry: CustodyEntry) -> list[Happened]:
     """Returns the events before an entry's own; without its receipt, those of earlier blocks."""
     if (own := _own_event(records, entry)) is not None:
         return records.events[:own]
-    return [it for it in records.events if it.header.height < entry.origin.height]
+    return [event for event in records.events if event.header.height < entry.origin.height]
 
 
 def _owners(

@@ -82,19 +82,25 @@ class Readings:
     @property
     def is_only_withheld(self) -> bool:
         """Whether every gap only says that some time has other readers."""
-        return all(each.kind is GapKind.PRIVATE for each in self.gaps)
+        return all(gap.kind is GapKind.PRIVATE for gap in self.gaps)
 
     @property
     def holes(self) -> list[Gap]:
         """The gaps in which readings may be missing. The others only put readings in doubt."""
-        return [it for it in self.gaps if it.kind not in (GapKind.REFUSED, GapKind.DISPUTED)]
+        return [gap for gap in self.gaps if gap.kind not in (GapKind.REFUSED, GapKind.DISPUTED)]
 
     def as_recorded(self) -> list[Reading]:
         """Returns the samples before all corrections, in no particular order."""
         alike = defaultdict[bytes, list[Reading]](list)
         for each in self.current:
             alike[sample_bytes(*each)].append(each)
-        for change in reversed([it for each in self.corrections for it in each.changes]):
+        for change in reversed(
+            [
+                sample_change
+                for correction in self.corrections
+                for sample_change in correction.changes
+            ]
+        ):
             if not change.withdrawn:
                 del alike[sample_bytes(change.time_us, change.new)][-1:]
             alike[sample_bytes(change.time_us, change.old)].append((change.time_us, change.old))
@@ -102,12 +108,18 @@ class Readings:
 
     def height_before(self, from_us: int, to_us: int) -> int | None:
         """Returns a block before which the hours of a period had no sample, if it is proven."""
-        hours = [it for it in self.hours if it.from_us < to_us and from_us < it.to_us]
+        hours = [
+            totals for totals in self.hours if totals.from_us < to_us and from_us < totals.to_us
+        ]
         if hours:
-            first = self.recordings.get(min(it.first_version for it in hours))
+            first = self.recordings.get(min(totals.first_version for totals in hours))
             return first.height if first else None
         bindings = self.private.record.bindings if self.private else ()
-        own = [it.begun for it in bindings if it.from_us < to_us and from_us <= it.to_us]
+        own = [
+            binding.begun
+            for binding in bindings
+            if binding.from_us < to_us and from_us <= binding.to_us
+        ]
         return min(own, default=None)
 
 
@@ -136,10 +148,10 @@ def check_readings(claim: ExcursionClaim, records: Records, head: Checkpoint) ->
     readings = Readings(
         claim.from_us, claim.to_us, current, [*totals.corrections], hours, recordings
     )
-    readings.other_versions = {it.event.version for it in records.events} - {*recordings}
+    readings.other_versions = {event.event.version for event in records.events} - {*recordings}
     if private := _private(claim, records, head):
         readings.private = private
-        readings.current += [(each.time_us, each.value) for each in private.samples]
+        readings.current += [(sample.time_us, sample.value) for sample in private.samples]
         readings.corrections += private.corrections
         with errors_as(Code.PROOF_STATE):
             _add_gaps(readings, private, claim, records)
@@ -147,14 +159,16 @@ def check_readings(claim: ExcursionClaim, records: Records, head: Checkpoint) ->
 
 
 def _add_gaps(it: Readings, private: ProvenSeries, claim: ExcursionClaim, records: Records) -> None:
-    recorded, numbers = private.record.bindings, claim.private[0].withheld
-    withheld = [it for number, it in enumerate(narrowed(recorded)) if number in numbers]
-    whole, values = (claim.from_us, claim.to_us), records.last.values
+    recorded = private.record.bindings
+    numbers = claim.private[0].withheld
+    withheld = [binding for number, binding in enumerate(narrowed(recorded)) if number in numbers]
+    whole = (claim.from_us, claim.to_us)
+    values = records.last.values
     either = [*withheld, *(recorded[number] for number in numbers)]
-    keys = {key for each in either for key in overhang_keys(each, whole)}
+    keys = {key for binding in either for key in overhang_keys(binding, whole)}
     days = {key: values.pop(key) for key in keys if key in values}
     it.from_us, it.to_us = shown = shown_period(withheld, whole, [us for us, _ in it.current])
-    faults = [each for each in private.gaps if each.kind not in (GapKind.PUBLIC, GapKind.PRIVATE)]
+    faults = [gap for gap in private.gaps if gap.kind not in (GapKind.PUBLIC, GapKind.PRIVATE)]
     it.gaps = sorted([*faults, *withheld_gaps(withheld, shown, days)], key=lambda at: at.from_us)
     it.withheld, it.other_days = own_gaps(withheld, shown), len(days)
 
@@ -173,9 +187,15 @@ def _decoded(claim: ExcursionClaim) -> list[Reading]:
 
 def _totals(claim: ExcursionClaim, records: Records) -> ProvenTotals:
     state = claim.states[-1]
-    own = tuple([each for each in state.values if each.key.startswith((TOTALS, CORRECTIONS))])
-    for each in own:
-        records.last.take(each.key)
+    own = tuple(
+        [
+            value_proof
+            for value_proof in state.values
+            if value_proof.key.startswith((TOTALS, CORRECTIONS))
+        ]
+    )
+    for proof in own:
+        records.last.take(proof.key)
     totals = totals_in(StateClaim(state.block, own))
     if totals is None:
         raise LedgerError(Code.PROOF_STATE, "it lacks the totals of its period")

@@ -68,14 +68,17 @@ class Records:
 
     def __init__(self, claim: ExcursionClaim, head: Checkpoint) -> None:
         """Raises PROOF_INCLUSION, PROOF_STATE, PROOF_PROPERTY or PROOF_TRANSACTION."""
-        ids = [[twin.id for twin in each.twins] for each in claim.states]
-        require(0 < len(ids) <= STATES_MAX and all(it == [claim.id] for it in ids), _LIMIT)
-        self.states = [_state(each, head) for each in claim.states]
+        ids = [[twin.id for twin in state.twins] for state in claim.states]
+        require(
+            0 < len(ids) <= STATES_MAX and all(identifier == [claim.id] for identifier in ids),
+            _LIMIT,
+        )
+        self.states = [_state(state, head) for state in claim.states]
         with errors_as(Code.PROOF_STATE):
-            check_ascending([each.header.height for each in self.states])
-        headers = [check_included(head, each.block) for each in claim.blocks]
+            check_ascending([state.header.height for state in self.states])
+        headers = [check_included(head, receipts.block) for receipts in claim.blocks]
         with errors_as(Code.PROOF_TRANSACTION):
-            check_ascending([*(each.height for each in headers), self.last.header.height + 1])
+            check_ascending([*(header.height for header in headers), self.last.header.height + 1])
             every = [*_events(claim, headers)]
         self.events = [it for it in every if it.event.subject == claim.id and it.event.version]
         self.operations = [it.applied for it in every if it.applied]
@@ -89,15 +92,15 @@ class Records:
 
     def at(self, height: int) -> State | None:
         """Returns the state after a block, if the file has it."""
-        return next((each for each in self.states if each.header.height == height), None)
+        return next((state for state in self.states if state.header.height == height), None)
 
 
 def _state(state: BlockState, head: Checkpoint) -> State:
     header, (part,) = check_included(head, state.block), state.twins
     checked_part(header, part)
     check_values(header, state.values)
-    leaves = {each.leaf.key.decode(): decode(each.leaf.record) for each in part.leaves}
-    values = {each.key: each.value for each in state.values}
+    leaves = {leaf.leaf.key.decode(): decode(leaf.leaf.record) for leaf in part.leaves}
+    values = {proof.key: proof.value for proof in state.values}
     return State(header, TwinRecord.decode(TwinId(part.id), part.record), leaves, values)
 
 
@@ -114,7 +117,10 @@ def _events(claim: ExcursionClaim, headers: list[BlockHeader]) -> Iterator[Happe
             known = (
                 {}
                 if is_bare
-                else {it.operation_index: it for it in disclosed_operations(receipt, proof)}
+                else {
+                    operation.operation_index: operation
+                    for operation in disclosed_operations(receipt, proof)
+                }
             )
             for index, event in enumerate(receipt.events):
                 yield Happened(header, receipt.transaction_id, event, known.get(index))

@@ -63,17 +63,22 @@ class Figures(NamedTuple):
         cls, episodes: list[Episode], clause: Clause, judge: Judge | None, legs: list[Leg]
     ) -> Figures:
         """Sorts out the episodes that count. Under `in total` all do."""
-        excursions, shorter = list[Episode](), list[Episode]()
-        for it in episodes:
-            counts = it.held_us >= clause.duration_us or it.is_cut_before or it.is_open
-            (excursions if counts or clause.in_total else shorter).append(it)
-        shares = [share for it in excursions for share in shares_of(it, legs)]
-        return cls(excursions, shorter, shares, worst(judge, [it.peak for it in excursions]))
+        excursions = list[Episode]()
+        shorter = list[Episode]()
+        for episode in episodes:
+            counts = (
+                episode.held_us >= clause.duration_us or episode.is_cut_before or episode.is_open
+            )
+            (excursions if counts or clause.in_total else shorter).append(episode)
+        shares = [share for excursion in excursions for share in shares_of(excursion, legs)]
+        return cls(
+            excursions, shorter, shares, worst(judge, [excursion.peak for excursion in excursions])
+        )
 
     @property
     def held_us(self) -> int:
         """The length of all excursions."""
-        return sum(it.held_us for it in self.excursions)
+        return sum(excursion.held_us for excursion in self.excursions)
 
     @property
     def by_custodian(self) -> dict[str, int]:
@@ -83,8 +88,8 @@ class Figures(NamedTuple):
     def to_json(self) -> dict[str, Any]:
         """Returns the facts for programs."""
         return {
-            "excursions": [_episode_json(it) for it in self.excursions],
-            "shorter": [_episode_json(it) for it in self.shorter],
+            "excursions": [_episode_json(excursion) for excursion in self.excursions],
+            "shorter": [_episode_json(episode) for episode in self.shorter],
             "held_us": self.held_us,
             "peak": self.peak,
             "began_with": self.shares[0].leg.custodian if self.shares else None,
@@ -95,8 +100,8 @@ class Figures(NamedTuple):
 def by_custodian(shares: Iterable[Share]) -> dict[str, int]:
     """Returns the time of each custodian, in the order of their first shares."""
     totals: dict[str, int] = {}
-    for it in shares:
-        totals[it.leg.custodian] = totals.get(it.leg.custodian, 0) + it.held_us
+    for share in shares:
+        totals[share.leg.custodian] = totals.get(share.leg.custodian, 0) + share.held_us
     return totals
 
 
@@ -156,14 +161,18 @@ class Excursion:
             "computed": self.judge is not None,
             "rule_in_force": self.terms.bound is not None,
             "bound_since_us": self.terms.bound.block_time_us if self.terms.bound else None,
-            "properties_set_us": {at: it.block_time_us for at, it in self.terms.written.items()},
+            "properties_set_us": {
+                at: origin.block_time_us for at, origin in self.terms.written.items()
+            },
             "first_reading_us": min(self.times_us, default=None),
             "figures": self.current.to_json(),
             "before_corrections": self.recorded.to_json() if self.recorded else None,
-            "legs": [it._asdict() for it in self.legs],
+            "legs": [leg._asdict() for leg in self.legs],
             "custody": to_json(self.entries),
             "corrections": to_json(readings.corrections),
-            "recorded_by": sorted({who for it in readings.recordings.values() for who in it[1]}),
+            "recorded_by": sorted(
+                {who for recording in readings.recordings.values() for who in recording[1]}
+            ),
             "readings": [[us, value_to_json(it)] for us, it in readings.current],
         }
         if readings.private:

@@ -18,7 +18,9 @@ from twinledger.core.proofs.wording.shapes import of_series
 
 def shape_of(it: Excursion, later_blocks: int) -> Shape:
     """Returns what a claim proves, given how many blocks follow it in the signed head."""
-    records, readings, leading = it.records, it.readings, it.leading
+    records = it.records
+    readings = it.readings
+    leading = it.leading
 
     def held_by(episodes: Iterable[Episode]) -> dict[str, int]:
         return by_custodian(share for each in episodes for share in shares_of(each, it.legs))
@@ -33,14 +35,14 @@ def shape_of(it: Excursion, later_blocks: int) -> Shape:
         "header": records.last.header,
         "later_blocks": later_blocks,
         "terms": it.terms._asdict() | head,
-        "updates": len({each.event.version for each in records.events}),
+        "updates": len({event.event.version for event in records.events}),
         "leaves": [
             {**leaf, "key": key} for at in records.states for key, leaf in at.leaves.items()
         ],
         "samples": [{"time_us": time_us, "value": value} for time_us, value in readings.current],
         "corrections": to_json(readings.corrections),
         "private": readings.private and of_series(readings.private.to_json()),
-        "withheld": [Episode(each.from_us, each.to_us) for each in readings.withheld],
+        "withheld": [Episode(gap.from_us, gap.to_us) for gap in readings.withheld],
         "is_only_withheld": readings.is_only_withheld,
         "is_as_recorded": leading is it.recorded,
         "worst": worst(it.judge, peaks) if it.judge else None,
@@ -64,12 +66,16 @@ def _unseen_with(it: Excursion) -> Leg | None:
 
 def _doubt(it: Excursion) -> Shape | None:
     """Returns the first possible insertion, and prefers one whose author is proven."""
-    layers = [[*each.excursions, *each.shorter] for each in (it.current, it.recorded) if each]
-    doubts = [each for layer in layers if it.judge for each in insertions(it.readings, layer)]
+    layers = [
+        [*figures.excursions, *figures.shorter] for figures in (it.current, it.recorded) if figures
+    ]
+    doubts = [
+        insertion for layer in layers if it.judge for insertion in insertions(it.readings, layer)
+    ]
     if not doubts:
         return None
-    doubt = min(doubts, key=lambda each: not each.others)
-    start_us = next(each.start_us for layer in layers for each in layer)
+    doubt = min(doubts, key=lambda insertion: not insertion.others)
+    start_us = next(episode.start_us for layer in layers for episode in layer)
     reason = doubt.reason.name.lower().replace("_", " ")
     return doubt._asdict() | {"reason": reason, "start_us": start_us}
 
@@ -79,13 +85,13 @@ def _uncertain_us(it: Excursion) -> int:
     times_us = [*it.times_us, it.claim.to_us]
     last = len(times_us) - 1
     holes = merged(
-        Gap(GapKind.PRIVATE, each.from_us, times_us[bisect_left(times_us, each.to_us, hi=last)])
-        for each in it.readings.holes
+        Gap(GapKind.PRIVATE, hole.from_us, times_us[bisect_left(times_us, hole.to_us, hi=last)])
+        for hole in it.readings.holes
     )
     return max(
         sum(
-            max(min(each.until_us, at.to_us) - max(each.start_us, at.from_us), 0)
-            for each in figures.excursions
+            max(min(excursion.until_us, at.to_us) - max(excursion.start_us, at.from_us), 0)
+            for excursion in figures.excursions
             for at in holes
         )
         for figures in (it.leading, it.current)
@@ -103,4 +109,4 @@ def _unread_us(it: Excursion) -> int:
         for start, end in pairwise([*it.times_us, it.readings.to_us])
         if end - start > GAP_US
     )
-    return sum(each for each in lengths_us if each > GAP_US)
+    return sum(length_us for length_us in lengths_us if length_us > GAP_US)

@@ -20,7 +20,8 @@ _DAYS_MAX: Final = 62
 
 
 def _gap(from_us: int, to_us: int, period: Period) -> list[Gap]:
-    from_us, to_us = max(from_us, period[0]), min(to_us, period[1])
+    from_us = max(from_us, period[0])
+    to_us = min(to_us, period[1])
     return [Gap(GapKind.PRIVATE, from_us, to_us, is_makers_word=True)] * (from_us < to_us)
 
 
@@ -49,7 +50,8 @@ def shown_period(
     """Returns a period without the withheld ones at its ends. It keeps every reading."""
     from_us, to_us = period
     if times_us:
-        first_us, last_us = min(times_us), max(times_us)
+        first_us = min(times_us)
+        last_us = max(times_us)
         for gap in own_gaps(withheld, period):
             if gap.from_us == period[0] and gap.to_us <= first_us:
                 from_us = gap.to_us
@@ -60,7 +62,9 @@ def shown_period(
 
 def own_gaps(withheld: Sequence[SeriesBinding], period: Period) -> tuple[Gap, ...]:
     """Returns their own periods, without any overhang."""
-    return merged(gap for it in withheld for gap in _gap(it.from_us, it.to_us, period))
+    return merged(
+        gap for binding in withheld for gap in _gap(binding.from_us, binding.to_us, period)
+    )
 
 
 def withheld_gaps(
@@ -72,8 +76,8 @@ def withheld_gaps(
     """
     yield from own_gaps(withheld, period)
     doubts = []
-    for it in (each for each in withheld if each.begun != each.ended):  # else it never had one
-        keys = overhang_keys(it, period)
-        if not (keys and all(key in days and is_younger(days[key], it) for key in keys)):
-            doubts += _overhang(it, period)
+    for binding in (each for each in withheld if each.begun != each.ended):  # else it never had one
+        keys = overhang_keys(binding, period)
+        if not (keys and all(key in days and is_younger(days[key], binding) for key in keys)):
+            doubts += _overhang(binding, period)
     yield from merged(doubts)

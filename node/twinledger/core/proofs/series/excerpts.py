@@ -130,7 +130,8 @@ class DayContent:
         self.leaves = defaultdict[int, list[Leaf]](list)
         self.figures: dict[int, Figures] = {}
         self.origins: dict[tuple[int, int], Origin] = {}
-        self.authors, self.unproven_rights = set[str](), set[str]()
+        self.authors = set[str]()
+        self.unproven_rights = set[str]()
         self.seals: list[SealWord] = []
         self.gaps: list[Gap] = []
         self.disclosed = 0
@@ -147,7 +148,8 @@ class DayContent:
         seal = seal_in(record, proof.seal) if proof.seal or proof.excerpt else None
         links = checked_links(record, seal, proof.links)
         if seal is not None:
-            excerpt, keys = Excerpt(seal.root, proof.excerpt), []
+            excerpt = Excerpt(seal.root, proof.excerpt)
+            keys = []
             for span in scope.spans:
                 keys += self._add_sealed(span, excerpt)
                 self.seals.append(word := seal_word(record, seal, self.day, span))
@@ -160,7 +162,9 @@ class DayContent:
 
     def _add_sealed(self, span: Span, excerpt: Excerpt) -> list[int]:
         """Adds a binding's part of a seal, and returns the keys that it may show."""
-        keys, hours, whole = span.keys(self.day), span.hours(self.day), span.slot | DAY_PART
+        keys = span.keys(self.day)
+        hours = span.hours(self.day)
+        whole = span.slot | DAY_PART
         lists = [MISSING_KEY, span.slot | OMITTED_PART]
         if excerpt.hiding(lists):
             self._lack(GapKind.MISSING, keys)
@@ -185,10 +189,8 @@ class DayContent:
     def _add_segment(
         self, scope: DayScope, entry: SegmentEntry, excerpt: Excerpt, proof: SegmentProof
     ) -> None:
-        author, refused = (
-            entry.origin.authors[0],
-            {refusal.key: refusal.code for refusal in proof.refused},
-        )
+        author = entry.origin.authors[0]
+        refused = {refusal.key: refusal.code for refusal in proof.refused}
         require(
             [refusal.key for refusal in proof.refused] == sorted(refused),
             "refusals are out of order",

@@ -68,7 +68,8 @@ class Gap:
     @classmethod
     def of_hours(cls, kind: GapKind, day: int, hours: int, author: str = "") -> Gap:
         """Returns the gap from the first to the last of a day's hours, which are given as bits."""
-        first, day_us = (hours & -hours).bit_length() - 1, day * DAY_US
+        first = (hours & -hours).bit_length() - 1
+        day_us = day * DAY_US
         return cls(kind, day_us + first * HOUR_US, day_us + hours.bit_length() * HOUR_US, author)
 
     @property

@@ -100,7 +100,7 @@ class ProvenSeries:
 
     def to_json(self) -> dict[str, Any]:
         """Returns the facts of its proof. Only a complete one has the key ``totals``."""
-        detailed = sum(len(each.changes) for each in self.corrections)
+        detailed = sum(len(correction.changes) for correction in self.corrections)
         totals = {
             "twin": self.twin_id,
             "series": self.record.name,
@@ -111,8 +111,12 @@ class ProvenSeries:
         }
         if self.detail == "samples":
             totals["samples"] = [
-                {"time_us": it.time_us, "value": value_to_json(it.value), "binding": it.binding}
-                for it in self.samples
+                {
+                    "time_us": sample.time_us,
+                    "value": value_to_json(sample.value),
+                    "binding": sample.binding,
+                }
+                for sample in self.samples
             ]
         return {
             "complete": self.is_complete,
@@ -132,6 +136,8 @@ class ProvenSeries:
 def makers_word(series: list[ProvenSeries]) -> dict[str, list[str]]:
     """Returns the authors whose rights, and whose values' fit to the model, are not proven."""
     return {
-        "rights": sorted({name for each in series for name in each.unproven_rights}),
-        "model": sorted({name for each in series for name in each.authors}),
+        "rights": sorted(
+            {name for proven_series in series for name in proven_series.unproven_rights}
+        ),
+        "model": sorted({name for proven_series in series for name in proven_series.authors}),
     }

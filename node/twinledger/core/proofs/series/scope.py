@@ -85,13 +85,13 @@ class Scope(NamedTuple):
     def spans(self, record: PrivateSeries, twin_number: int) -> Iterator[Span]:
         """Yields the span of each binding that can have samples in the period."""
         pairs = zip(record.bindings, narrowed(record.bindings), strict=True)
-        for number, (it, cut) in enumerate(pairs):
-            from_us = max(self.from_us, it.from_us)
-            to_us = min(self.to_us, it.reach_us + SAMPLE_LEAD_US_MAX + 1)
+        for number, (binding, cut) in enumerate(pairs):
+            from_us = max(self.from_us, binding.from_us)
+            to_us = min(self.to_us, binding.reach_us + SAMPLE_LEAD_US_MAX + 1)
             if from_us < to_us:
                 slot = KeyParts(twin_number, record.number, number).key
                 hides_to_us = min(to_us, cut.reach_us + SAMPLE_LEAD_US_MAX + 1)
-                yield Span(number, slot, it, from_us, to_us, hides_to_us)
+                yield Span(number, slot, binding, from_us, to_us, hides_to_us)
 
 
 def day_scopes(spans: list[Span], collections: Iterable[Collection]) -> list[DayScope]:
@@ -99,7 +99,10 @@ def day_scopes(spans: list[Span], collections: Iterable[Collection]) -> list[Day
     scopes = []
     for collection in collections:
         name = collection.id
-        own = [each for each in spans if each.binding.collection == name]
-        days = (DayScope(day, name, [it for it in own if it.hours(day)]) for day in collection.days)
-        scopes += [each for each in days if each.spans]
-    return sorted(scopes, key=lambda each: (each.day, each.collection))
+        own = [span for span in spans if span.binding.collection == name]
+        days = (
+            DayScope(day, name, [span for span in own if span.hours(day)])
+            for day in collection.days
+        )
+        scopes += [scope for scope in days if scope.spans]
+    return sorted(scopes, key=lambda scope: (scope.day, scope.collection))

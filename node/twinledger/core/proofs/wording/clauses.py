@@ -41,7 +41,7 @@ def _text(node: Node, outer: str = "") -> str:
     if node.name in ("read", "variable"):
         return path_text(node.content)
     if node.name not in _INFIX:
-        return f"{node.name}({', '.join(_text(each) for each in node.arguments)})"
-    text = f" {node.name} ".join(_text(each, node.name) for each in node.arguments)
+        return f"{node.name}({', '.join(_text(argument) for argument in node.arguments)})"
+    text = f" {node.name} ".join(_text(argument, node.name) for argument in node.arguments)
     is_bare = not outer or (outer in _INFIX[:2] and node.name not in _INFIX[:2])
     return text if is_bare else f"({text})"

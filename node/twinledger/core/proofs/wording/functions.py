@@ -74,8 +74,8 @@ def _pair(key: Any, content: Any) -> Shape:
 
 def _groups(pairs: Iterable[Shape]) -> list[Shape]:
     by_key: dict[Any, list[Any]] = {}
-    for each in pairs:
-        by_key.setdefault(each["key"], []).append(each["content"])
+    for pair in pairs:
+        by_key.setdefault(pair["key"], []).append(pair["content"])
     return [{"key": key, "items": items, "count": len(items)} for key, items in by_key.items()]
 
 
@@ -89,7 +89,8 @@ def _fitting(texts: list[str], room: int) -> list[str]:
 
 def _steps(events: Sequence[Event], effects: Iterable[Shape]) -> Iterator[Shape]:
     """Yields each event with its effect, and the kind of the event that began its rule's turn."""
-    by_id, turn = {each["id"]: each for each in effects}, ""
+    by_id = {effect["id"]: effect for effect in effects}
+    turn = ""
     for event in events:
         turn = event.kind if event.kind in RULE_KINDS else turn
         yield {"event": event, "effect": by_id.get(event.effect), "turn": turn}

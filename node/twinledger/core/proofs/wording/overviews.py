@@ -79,12 +79,14 @@ def _warnings(sentence: str) -> list[str]:
 
 
 def _closing(count: int, unseen: Counter[str]) -> str:
-    tallies = [{"key": each, "count": unseen[each]} for each in _WARNINGS if unseen[each]]
+    tallies = [
+        {"key": warning, "count": unseen[warning]} for warning in _WARNINGS if unseen[warning]
+    ]
     return say("overview_end", count, tallies)
 
 
 def _excerpt(opening: list[str], sentences: Sequence[str]) -> tuple[str, ...]:
-    warnings = [_warnings(each) for each in sentences]
+    warnings = [_warnings(sentence) for sentence in sentences]
     total = Counter(each for kinds in warnings for each in kinds)
     longest_closing = _closing(len(sentences), total)
     others = range(len(opening), len(sentences))
@@ -92,7 +94,7 @@ def _excerpt(opening: list[str], sentences: Sequence[str]) -> tuple[str, ...]:
         index
         for kind in _WARNINGS
         if kind not in catalogue.sentences("warnings_in_context")
-        for index in [each for each in others if kind in warnings[each]][:_LISTED_MAX]
+        for index in [other for other in others if kind in warnings[other]][:_LISTED_MAX]
     }
     kept: dict[int, str] = {}
     for indexes in (sorted(alone), others):
@@ -101,7 +103,7 @@ def _excerpt(opening: list[str], sentences: Sequence[str]) -> tuple[str, ...]:
             if not _fits([*opening, *_with_gaps(more), longest_closing]):
                 break
             kept = more
-    visible = Counter(each for it in (*opening, *kept.values()) for each in _warnings(it))
+    visible = Counter(warning for it in (*opening, *kept.values()) for warning in _warnings(it))
     return (*opening, *_with_gaps(kept), _closing(len(sentences), total - visible))
 
 
@@ -131,7 +133,7 @@ def _late(updates: Sequence[Shape]) -> Shape | None:
 
 def _date_us(operation: Operation, recorded_us: int) -> int:
     """Returns the latest date that an operation's author states, or else the time of recording."""
-    if times_us := [it for batch in operation.record.batches for it in batch.times_us]:
+    if times_us := [time_us for batch in operation.record.batches for time_us in batch.times_us]:
         return max(times_us)
     kind = operation.WhichOneof("kind")
     message: Any = getattr(operation, kind) if kind else None

@@ -122,7 +122,7 @@ def is_shortened(content: CanonicalValue) -> bool:
 
 
 def _are_counted(items: list[CanonicalValue]) -> bool:
-    return len(items) > _ITEMS_MAX or any(isinstance(each, list | dict) for each in items)
+    return len(items) > _ITEMS_MAX or any(isinstance(item, list | dict) for item in items)
 
 
 def for_reason(reason: str) -> str:
@@ -166,7 +166,7 @@ def duration(span_us: int) -> str:
     if days >= _TWO_YEARS_DAYS:
         return f"over {plural(days * 2 // _TWO_YEARS_DAYS, 'year')}"
     parts = [(days, "day"), (hours, "hour"), (0 if days else minutes, "minute")]
-    return listing(plural(*each) for each in parts if each[0]) or "less than a minute"
+    return listing(plural(*part) for part in parts if part[0]) or "less than a minute"
 
 
 def time_text(time_us: int) -> str:

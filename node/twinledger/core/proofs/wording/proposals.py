@@ -61,7 +61,7 @@ def meaning(change: Change, before: Consortium | None = None) -> list[str]:
                 "A node whose program does not execute it stops there until it is upgraded.",
             ]
         case GrantNamespaces(namespaces, member):
-            return [_grant(each, member, before) for each in namespaces]
+            return [_grant(namespace, member, before) for namespace in namespaces]
         case ReleaseSignOffs(member):
             return [
                 f"On every twin, a sign-off can then be changed or lifted without {name(member)}.",
@@ -71,7 +71,8 @@ def meaning(change: Change, before: Consortium | None = None) -> list[str]:
 
 def settings_in_words(consortium: Consortium) -> dict[str, str]:
     """Returns a sentence for each rule and limit by its name, applied to these members."""
-    rules, members = consortium.rules, len(consortium.members)
+    rules = consortium.rules
+    members = len(consortium.members)
     sentences = {}
     for setting, number in (asdict(rules) | asdict(consortium.limits)).items():
         subject, amount = _SETTINGS[setting]

@@ -21,7 +21,7 @@ Facts = dict[str, Any]
 def twin_leaves(twin: Facts) -> Shape:
     """Returns a twin's record and its leaves."""
     kinds = state_kinds.TABLE.leaf_kinds
-    leaves = [{**leaf, "kind": it.name} for it in kinds for leaf in twin.get(it.plural, ())]
+    leaves = [{**leaf, "kind": kind.name} for kind in kinds for leaf in twin.get(kind.plural, ())]
     return {"twin": {**twin, "successor_id": twin["successor"]}, "leaves": leaves}
 
 
@@ -73,7 +73,8 @@ def file_remarks(facts: Facts) -> Iterator[str]:
 
 def of_entry(entry: Facts) -> Shape:
     """Returns the shape of an entry of a timeline."""
-    alarms, other = [*map(_with_twin_id, entry["after_alarms"])], entry["later_than"]
+    alarms = [*map(_with_twin_id, entry["after_alarms"])]
+    other = entry["later_than"]
     return _with_twin_id(entry) | {
         "after_alarms": alarms,
         "later_than": other and _with_twin_id(other),

@@ -106,7 +106,8 @@ def _updates(claim: claims.HistoryClaim) -> Iterator[Shape]:
     }
     effects = {effect["id"]: effect for effect in map(_effect, claim.effects)}
     for version, update in enumerate(claim.updates, start=1):
-        transaction, effect = signed.get(update.transaction), effects.get(update.transaction)
+        transaction = signed.get(update.transaction)
+        effect = effects.get(update.transaction)
         operations = transaction["body"]["operations"] if transaction else []
         is_signed = 0 <= update.operation < len(operations)
         yield {
@@ -184,7 +185,8 @@ def models_in(claim: claims.StateClaim) -> list[ModelRecord]:
 def approval_in(claim: claims.Claim) -> ApprovalRecord | None:
     """Returns the approval if a claim is that of one approval's record and nothing else."""
     if isinstance(claim, claims.StateClaim) and len(claim.values) == 1:
-        key, raw = claim.values[0].key, claim.values[0].value
+        key = claim.values[0].key
+        raw = claim.values[0].value
         if raw and key.startswith(APPROVALS) and key.removeprefix(APPROVALS).isdigit():
             with suppress(LedgerError, ValueError):
                 record = ApprovalRecord.decode(int(key.removeprefix(APPROVALS)), raw)

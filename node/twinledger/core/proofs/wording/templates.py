@@ -55,7 +55,8 @@ def parse(body: str) -> Tree:
     """Returns the tree of a template's text, or raises SyntaxError."""
     parents = [(-1, _Line("", []))]
     for text in filter(None, body.split("\n")):
-        line, indent = _Line(text.strip(), []), len(text) - len(text.lstrip())
+        line = _Line(text.strip(), [])
+        indent = len(text) - len(text.lstrip())
         while parents[-1][0] >= indent:
             parents.pop()
         parents[-1][1].children.append(line)

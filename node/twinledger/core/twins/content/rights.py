@@ -60,7 +60,7 @@ def member_of_reader(reader: str) -> MemberName:
 
 def holders_of(readers: Iterable[str]) -> frozenset[MemberName]:
     """Returns the members of readers, or raises as `member_of_reader` does."""
-    return frozenset([member_of_reader(each) for each in readers])
+    return frozenset([member_of_reader(reader) for reader in readers])
 
 
 def read_readers(texts: Sequence[str]) -> tuple[str, ...]:

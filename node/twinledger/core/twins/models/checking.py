@@ -103,7 +103,7 @@ class CompiledModel(NamedTuple):
         """Returns whether it is or extends this version of a model, or a later one."""
         name, _, version = model_id.partition(";")
         tags = re.findall(rf"\n@\w+ {re.escape(name)}(?:;([0-9.]+))? ", self.table)
-        return self.is_a(name) and any(_numbers(each) >= _numbers(version) for each in tags)
+        return self.is_a(name) and any(_numbers(tag) >= _numbers(version) for tag in tags)
 
     def lineage(self) -> list[str]:
         """Returns the ids, without versions, of all models that it is or extends."""
@@ -310,4 +310,4 @@ def _undefined(table: Table, scope: str, name: str) -> str:
 
 
 def _numbers(version: str) -> list[int]:
-    return [int(each) for each in version.split(".") if each]
+    return [int(part) for part in version.split(".") if part]

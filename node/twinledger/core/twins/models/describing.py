@@ -41,7 +41,7 @@ class Part(NamedTuple):
         if self.kind == "relationship":
             most = content.relationship.max_multiplicity
             target = shortened(content.relationship.target, 128) or "any twin"
-            fields = [self._field(each, nested=False) for each in content.relationship.properties]
+            fields = [self._field(field, nested=False) for field in content.relationship.properties]
             text = f"to {target}, at most {most}" if most else f"to {target}"
             return f"{text}, with {{{_listed(fields)}}}" if fields else text
         if self.kind == "command":
@@ -60,14 +60,17 @@ class Part(NamedTuple):
         quantity = self._quantity
         if self.kind == "relationship" and keys:  # the first key names one of its properties
             named = (
-                it.quantity for it in self.content.relationship.properties if it.name == keys[0]
+                field.quantity
+                for field in self.content.relationship.properties
+                if field.name == keys[0]
             )
-            quantity, keys = next(named, quantity), keys[1:]
+            quantity = next(named, quantity)
+            keys = keys[1:]
         for key in keys:
             if not quantity.schema.HasField("complex"):
                 return model_pb2.Quantity()
             schema = self.model.schemas[quantity.schema.complex]
-            fields = (each.quantity for each in schema.object.fields if each.name == key)
+            fields = (field.quantity for field in schema.object.fields if field.name == key)
             item = model_pb2.Quantity(schema=schema.array)
             quantity = item if isinstance(key, int) else next(fields, schema.map)
         return quantity
@@ -100,12 +103,12 @@ class Part(NamedTuple):
             return kind
         if kind == "enum":
             return f"one of {_listed(map(_enum_value, inner.enum.values))}"
-        return f"{{{_listed(self._field(each, nested=True) for each in inner.object.fields)}}}"
+        return f"{{{_listed(self._field(field, nested=True) for field in inner.object.fields)}}}"
 
 
 def own_parts(model: Model) -> list[Part]:
     """Returns the contents that a model itself defines."""
-    return [Part(each.name, each, model) for each in model.contents]
+    return [Part(content.name, content, model) for content in model.contents]
 
 
 def all_parts(model_id: str, models: Mapping[str, Model]) -> list[Part]:
@@ -127,8 +130,8 @@ def all_parts(model_id: str, models: Mapping[str, Model]) -> list[Part]:
 
 def parts_by_path(model_id: str, records: Mapping[str, ModelRecord]) -> dict[str, Part]:
     """Returns `all_parts` by path, given the records of the model and of all that it needs."""
-    models = {key: each.model for key, each in records.items()}
-    return {each.path: each for each in all_parts(model_id, models)}
+    models = {key: record.model for key, record in records.items()}
+    return {part.path: part for part in all_parts(model_id, models)}
 
 
 def _inherited(model_id: str, models: Mapping[str, Model], seen: set[str]) -> Iterator[Part]:
@@ -166,13 +169,15 @@ def plain_label(texts: Sequence[model_pb2.LocalText]) -> str:
 
 def preferred_text(texts: Sequence[model_pb2.LocalText]) -> str:
     """Returns the English one of some texts, or else the first, as its author wrote it."""
-    english = (each for each in texts if each.language.partition("-")[0] == "en")
+    english = (text for text in texts if text.language.partition("-")[0] == "en")
     return next(english, texts[0]).text
 
 
 def difference(old: Model, new: Model) -> str:
     """Returns how a model differs from another, as the words that follow its name."""
-    before, after = ({part.path: _meaning(part) for part in own_parts(each)} for each in (old, new))
+    before, after = (
+        {part.path: _meaning(part) for part in own_parts(model)} for model in (old, new)
+    )
     paths = {
         "adds": [path for path in after if path not in before],
         "lacks": [path for path in before if path not in after],

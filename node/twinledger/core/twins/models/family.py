@@ -24,11 +24,11 @@ def abbreviated_by(name: str, model_ids: Iterable[str]) -> list[str]:
     """
     folded = name.casefold()
     return sorted(
-        each
-        for each in model_ids
-        if each.startswith(CHECKED_PREFIX)
-        and each != name
-        and folded in (short_name(each).casefold(), each.partition(";")[0].casefold())
+        model_id
+        for model_id in model_ids
+        if model_id.startswith(CHECKED_PREFIX)
+        and model_id != name
+        and folded in (short_name(model_id).casefold(), model_id.partition(";")[0].casefold())
     )
 
 
@@ -70,8 +70,8 @@ class Families:
     def of_all(self, models: Iterable[str]) -> frozenset[str]:
         """Returns the families of some ids, together with the free labels among them."""
         members = set[str]()
-        for each in models:
-            members |= self.of(each) if each.startswith(CHECKED_PREFIX) else {each}
+        for model in models:
+            members |= self.of(model) if model.startswith(CHECKED_PREFIX) else {model}
         return frozenset(members)
 
 

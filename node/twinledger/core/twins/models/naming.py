@@ -82,7 +82,9 @@ class ModelNames:
             return []
         ending = f":{_stem(name).casefold()}"
         namesakes = self._namesakes.get(_last_part(name), [])
-        return sorted(each for each in namesakes if _stem(each).casefold().endswith(ending))
+        return sorted(
+            namesake for namesake in namesakes if _stem(namesake).casefold().endswith(ending)
+        )
 
     def resolve(self, name: str, *, any_version: bool = False) -> str:
         """Returns the id or the free label to store for a name.
@@ -128,7 +130,9 @@ class ModelNames:
         """Returns the versions of the one model that has a short name; none if no model has it."""
         candidates = self.candidates(name)
         version = name.partition(";")[2]
-        versions = [each for each in candidates if version in ("", each.partition(";")[2])]
+        versions = [
+            candidate for candidate in candidates if version in ("", candidate.partition(";")[2])
+        ]
         if candidates and len({_stem(each) for each in versions}) != 1:
             raise AmbiguousModel(name, candidates)
         return versions

@@ -42,7 +42,8 @@ def check_against_table(
     """Makes that check with the table of the model that declares the relationship."""
     own_name = name.rpartition(".")[2]
     for key, value in properties.items():
-        text, path = look_up(table, f"{own_name}/{escaped(key)}"), f"{name}/{escaped(key)}"
+        text = look_up(table, f"{own_name}/{escaped(key)}")
+        path = f"{name}/{escaped(key)}"
         if text is None:
             raise model.violation(path, "is not defined as a property of this relationship")
         ValueType(model, path, text).conform(value)

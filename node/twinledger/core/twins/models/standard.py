@@ -64,7 +64,9 @@ def _dated(grammar: re.Pattern[str], value: CanonicalValue) -> CanonicalValue:
     match = grammar.fullmatch(value) if type(value) is str else None
     if match is None:
         return None
-    year, month, day = int(match[1]), int(match[2]), int(match[3])
+    year = int(match[1])
+    month = int(match[2])
+    day = int(match[3])
     february = 29 if year % 4 == 0 and (year % 100 != 0 or year % 400 == 0) else 28
     days = (31, february, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31)
     return value if day <= days[month - 1] else None

@@ -60,7 +60,9 @@ def keys_after(table: Table, prefix: str, count_max: int) -> list[str]:
 
 def _find(table: Table, needle: str) -> int:
     """Returns the position of the first line that begins with the needle, or -1."""
-    low, high, size = 0, len(table), len(needle)
+    low = 0
+    high = len(table)
+    size = len(needle)
     while high - low > _WINDOW:
         middle = (low + high) // 2
         start = table.rindex("\n", 0, middle + 1)

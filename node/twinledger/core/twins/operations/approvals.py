@@ -75,8 +75,8 @@ def _read_ask(parse: _Parser, message: operation_pb2.AskApproval, limits: Limits
     parties = _read_parties(message, limits)
     if not 1 <= len(message.operations) <= limits.max_operations:
         raise LedgerError(Code.BAD_APPROVAL, f"it has 1 to {limits.max_operations:,} operations")
-    for each in message.operations:
-        if fault := _NOT_APPROVABLE.get(each.WhichOneof("kind") or ""):
+    for operation in message.operations:
+        if fault := _NOT_APPROVABLE.get(operation.WhichOneof("kind") or ""):
             raise LedgerError(Code.NOT_APPROVABLE, fault)
     raw = tuple([each.SerializeToString() for each in message.operations])
     if (size := sum(map(len, raw))) > approvals.OPERATIONS_BYTES_MAX:
@@ -85,7 +85,11 @@ def _read_ask(parse: _Parser, message: operation_pb2.AskApproval, limits: Limits
         )
         raise LedgerError(Code.APPROVAL_TOO_LARGE, detail)
     operations = tuple([parse(each, limits) for each in message.operations])
-    twins = tuple(sorted({twin for each in operations if (twin := _updated_twin(each))}))
+    twins = tuple(
+        sorted(
+            {twin for parsed_operation in operations if (twin := _updated_twin(parsed_operation))}
+        )
+    )
     work = work_of_operations(operations, 1 + len(parties))
     work += BYTE_WORK * size + approval_ground.TWIN_WORK * len(twins)
     if work > limits.max_block_work // 4:  # half of a budget: rules and records need the rest
@@ -100,7 +104,9 @@ def _read_parties(message: operation_pb2.AskApproval, limits: Limits) -> tuple[S
     if len(message.parties) >= limits.max_authors:
         raise LedgerError(Code.BAD_APPROVAL, f"it can ask at most {limits.max_authors - 1} parties")
     parties = tuple([Subject.parse(text) for text in message.parties])
-    if len(set(parties)) < len(parties) or not all(it.member or it.identity for it in parties):
+    if len(set(parties)) < len(parties) or not all(
+        party.member or party.identity for party in parties
+    ):
         raise LedgerError(Code.BAD_APPROVAL, "a party is a member or an identity, and named once")
     if not 1 <= message.required <= len(parties):
         detail = f"it requires {message.required} approvals of {len(parties)} parties"
@@ -163,7 +169,7 @@ def _add_to_open_list(state: StateDraft, approval: ApprovalRecord, size: int) ->
     entries.append(OpenEntry(approval.number, approval.expires_at_us, size))
     if (
         len(entries) > approvals.OPEN_MAX
-        or sum(it.size for it in entries) > approvals.OPEN_BYTES_MAX
+        or sum(entry.size for entry in entries) > approvals.OPEN_BYTES_MAX
     ):
         limit = f"{approvals.OPEN_MAX}, with {approvals.OPEN_BYTES_MAX:,} bytes of operations"
         detail = f"{approval.member} has {len(entries) - 1} open; the limit is {limit}"
@@ -217,9 +223,11 @@ def decline(state: StateDraft, operation: Reply, context: Context) -> Event:
     Raises:
         LedgerError: as `approve`.
     """
-    approval, author = _load_open(state, operation, context), context.authors[0]
+    approval = _load_open(state, operation, context)
+    author = context.authors[0]
     answer = _answer(context, approves=False, reason=operation.reason)
-    position, subject = approval.seat_of(author), str(approval.number)
+    position = approval.seat_of(author)
+    subject = str(approval.number)
     if position is None:
         is_own_admin = author.role is Role.ADMIN and author.member == approval.member
         if not is_own_admin and author.identity != approval.asked.identity:
@@ -245,7 +253,8 @@ def load_charged(state: StateDraft, number: int, context: Context) -> ApprovalRe
 
 def _load_open(state: StateDraft, operation: Reply, context: Context) -> ApprovalRecord:
     approval = load_charged(state, operation.approval, context)
-    status, label = approval.status_at(context.time_us), f"approval {approval.number}"
+    status = approval.status_at(context.time_us)
+    label = f"approval {approval.number}"
     if operation.hash != approval.hash:  # first: only its readers know the hash
         raise LedgerError(Code.APPROVAL_DIFFERS, label)
     if status is ApprovalStatus.EXPIRED:
@@ -256,7 +265,8 @@ def _load_open(state: StateDraft, operation: Reply, context: Context) -> Approva
 
 
 def _no_seat(approval: ApprovalRecord, context: Context) -> LedgerError:
-    identity, label = context.authors[0].identity, f"approval {approval.number}"
+    identity = context.authors[0].identity
+    label = f"approval {approval.number}"
     if identity == approval.asked.identity:
         return LedgerError(Code.NOT_AN_APPROVER, f"{identity} asked for {label} itself")
     waiting = ", ".join(seat.party for seat in approval.seats if not seat.declined)
@@ -264,7 +274,8 @@ def _no_seat(approval: ApprovalRecord, context: Context) -> LedgerError:
 
 
 def _answer(context: Context, *, approves: bool, reason: str = "") -> Answer:
-    author, block = context.authors[0], (context.time_us, context.height)
+    author = context.authors[0]
+    block = (context.time_us, context.height)
     origin = Origin(
         context.transaction_id, (author.identity,), None, *block, context.transaction_index
     )
@@ -283,9 +294,9 @@ def kinds(parse: _Parser, protocol_of: Callable[[operation_pb2.Operation], int])
             may_end_keys=False,
             key_proofs=lambda asked: [
                 proof
-                for each in asked.operations
-                if each.kind.key_proofs is not None
-                for proof in each.kind.key_proofs(each.value)
+                for operation in asked.operations
+                if operation.kind.key_proofs is not None
+                for proof in operation.kind.key_proofs(operation.value)
             ],
             protocol=lambda message: max(
                 [Feature.APPROVALS.since, *map(protocol_of, message.operations)]

@@ -98,7 +98,8 @@ def send(state: StateDraft, operation: SendCommand, context: Context) -> Event:
         closed = min(listed, key=lambda each: each.closes_at_us)
         listed.remove(closed)
         state.delete(command_key(twin.twin_id, closed.name, closed.number))
-    number, sender = twin.version + 1, context.authors[0].identity
+    number = twin.version + 1
+    sender = context.authors[0].identity
     listed.append(Listed(number, operation.deadline_us, False, sender, operation.name))
     store_list(state, twin.twin_id, listed, context)
     fields = {

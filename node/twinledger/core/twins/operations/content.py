@@ -95,7 +95,8 @@ def put(state: StateDraft, operation: PutContent, context: Context) -> Event:
         LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
             VERSION_MISMATCH, PARTY_MISSING, the codes of `check_put`, or CONTENT_REPEATED.
     """
-    twin, path = load_active_twin(state, operation.twin_id), operation.path
+    twin = load_active_twin(state, operation.twin_id)
+    path = operation.path
     guard = Guard.of(state, twin, context)
     protection = None if is_file(path) else protection_of(state, twin, context)
     guard.require(Permission.WRITE, (path,), operation.expected_version)
@@ -191,7 +192,8 @@ def _check_free(state: CountedState, guard: Guard, path: str) -> None:
 
 
 def _check_room(state: CountedState, guard: Guard) -> None:
-    twin, first = guard.twin, guard.authors[0]
+    twin = guard.twin
+    first = guard.authors[0]
     is_owner = first.member == twin.owner and first.role in KEEPERS
     if tallies.content_count(state, twin.twin_id) >= (PATHS_MAX if is_owner else OPEN_PATHS_MAX):
         detail = (
@@ -210,7 +212,8 @@ def _require_reader(guard: Guard, path: str, readers: Sequence[str]) -> None:
 
 def _check_new_readers(state: StateView, agreed: Consortium, readers: Iterable[str]) -> None:
     for reader in readers:
-        member, identity = member_of_reader(reader), Subject.parse(reader).identity
+        member = member_of_reader(reader)
+        identity = Subject.parse(reader).identity
         if is_removed(state, member):
             raise LedgerError(Code.READER_LEFT, reader)
         if agreed.member(member) is None:
@@ -235,7 +238,8 @@ class ShareContent:
 def _read_share(message: content_pb2.ShareContent, _limits: Limits) -> ShareContent:
     twin_id = names.twin_id(message.twin_id)
     path = content_path(message.path, PATH_DEPTH_MAX)  # the limit may have been lowered meanwhile
-    add, remove = read_readers(message.add), read_readers(message.remove)
+    add = read_readers(message.add)
+    remove = read_readers(message.remove)
     if not add and not remove:
         raise LedgerError(Code.BAD_READERS, "none is added and none removed")
     return ShareContent(twin_id, path, add, remove, optional(message, "expected_version"))
@@ -306,7 +310,8 @@ def erase(state: StateDraft, operation: EraseContent, context: Context) -> Event
     twin = load_twin(state, operation.twin_id)
     guard = Guard.of(state, twin, context)
     content = _load_to_administer(state, guard, operation.path, operation.expected_version)
-    version, erasure = twin.version + 1, origin_of(context, operation.observed_at_us)
+    version = twin.version + 1
+    erasure = origin_of(context, operation.observed_at_us)
     erased = replace(content, readers=(), erased_through=version, erasure=erasure)
     _store(state, erased, version, context)
     tallies.mark_content(state, content_key(twin.twin_id, content.path), erased=True)
@@ -375,7 +380,7 @@ KINDS: Final = (
         read=_read_put,
         apply=put,
         work=1_000,
-        extra_work=lambda each, authors: _work(each.path, each.readers, authors),
+        extra_work=lambda content, authors: _work(content.path, content.readers, authors),
         protocol=lambda message: protocol_of(message.readers),
         disclose=_disclose,
     ),
@@ -384,7 +389,9 @@ KINDS: Final = (
         read=_read_share,
         apply=share,
         work=1_000,
-        extra_work=lambda each, authors: _work(each.path, each.add + each.remove, authors),
+        extra_work=lambda content, authors: _work(
+            content.path, content.add + content.remove, authors
+        ),
         protocol=lambda message: protocol_of([*message.add, *message.remove]),
         disclose=_disclose,
     ),
@@ -393,7 +400,7 @@ KINDS: Final = (
         read=_read_erase,
         apply=erase,
         work=1_000,
-        extra_work=lambda each, authors: _work(each.path, (), authors),
+        extra_work=lambda content, authors: _work(content.path, (), authors),
         disclose=_disclose,
     ),
 )

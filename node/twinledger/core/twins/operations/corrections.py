@@ -101,7 +101,8 @@ def recount(state: StateDraft, operation: RecountSamples, context: Context) -> E
         LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, RECOUNT_MISSING, HOUR_CHANGED or
             SAMPLE_NOT_FOUND.
     """
-    hour, author = operation.hour, context.authors[0]
+    hour = operation.hour
+    author = context.authors[0]
     guard = Guard.of(state, load_active_twin(state, hour.twin_id), context)
     path = state_keys.series_leaf_key(hour.series)
     if author.role is Role.AUDITOR:
@@ -110,7 +111,8 @@ def recount(state: StateDraft, operation: RecountSamples, context: Context) -> E
         detail = f"to correct {guard.part(path)}, {author.identity} must be allowed to read it"
         raise LedgerError(Code.ACCESS_DENIED, detail)
     key = recount_key(hour, author.identity)
-    raw, counted = state.get(key), Recount.begin(operation.changes, context.protocol)
+    raw = state.get(key)
+    counted = Recount.begin(operation.changes, context.protocol)
     if raw is not None and Feature.CORRECTION_OUTLINES.is_in(context.protocol):
         context.budget.charge(len(raw) // _RECORD_BYTES_PER_WORK)
     if operation.presented:
@@ -184,8 +186,10 @@ def correct(state: StateDraft, operation: CorrectSamples, context: Context) -> E
         LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
             VERSION_MISMATCH, PARTY_MISSING, MODEL_VIOLATION, RECOUNT_MISSING or HOUR_CHANGED.
     """
-    hour, twin = operation.hour, load_active_twin(state, operation.twin_id)
-    guard, path = Guard.of(state, twin, context), state_keys.series_leaf_key(hour.series)
+    hour = operation.hour
+    twin = load_active_twin(state, operation.twin_id)
+    guard = Guard.of(state, twin, context)
+    path = state_keys.series_leaf_key(hour.series)
     protection = protection_of(state, twin, context)
     guard.require(Permission.CORRECT, (path,), operation.expected_version)
     if protection:
@@ -201,7 +205,8 @@ def correct(state: StateDraft, operation: CorrectSamples, context: Context) -> E
         if span is None:
             raise LedgerError(Code.DATA_DAMAGED, f"{path} of {twin.twin_id} has only totals")
         _store_totals(state, operation, before, counted.totals, span, context)
-        taken, earlier = [counted], span
+        taken = [counted]
+        earlier = span
         span = _span_after(state, operation, span, taken, model, context)
         _note_correction(operation, values, earlier, taken, context)
         record_key = correction_key(hour, before.revisions + 1)
@@ -225,8 +230,8 @@ def _note_correction(
 ) -> None:
     """Leaves what the rules need to know of a correction."""
     if context.details is not None:
-        times_us = [each.time_us for each in operation.changes if not each.withdrawn]
-        changed_us = tuple(sorted([each.time_us for each in operation.changes]))
+        times_us = [change.time_us for change in operation.changes if not change.withdrawn]
+        changed_us = tuple(sorted([change.time_us for change in operation.changes]))
         path = state_keys.series_leaf_key(operation.hour.series)
         event = context.operation_index, EventKind.SAMPLES_CORRECTED, operation.twin_id, path
         context.details.append(
@@ -240,7 +245,7 @@ def _new_values(
     """Returns the new values as a series stores them, or raises MODEL_VIOLATION."""
     values = [change.new for change in operation.changes if not change.withdrawn]
     if model is None or not values:
-        return values if span is None else [in_type_of_series(each, span) for each in values]
+        return values if span is None else [in_type_of_series(value, span) for value in values]
     try:
         return list(map(model.series_type(operation.hour.series).conform, values))
     except LedgerError as error:
@@ -255,7 +260,9 @@ def _take_recount(
     Raises:
         LedgerError: HOUR_CHANGED if they have only recounts that do not; else RECOUNT_MISSING.
     """
-    totals, wanted, code = find_totals(state, hour), changes_hash(changes), Code.RECOUNT_MISSING
+    totals = find_totals(state, hour)
+    wanted = changes_hash(changes)
+    code = Code.RECOUNT_MISSING
     for author in context.authors:
         key = recount_key(hour, author.identity)
         counted = None if (raw := state.get(key)) is None else Recount.decode(raw)
@@ -286,10 +293,8 @@ def _store_totals(
     )
     for period in reversed(periods_at(operation.hour.period.from_us)):
         of_period = operation.hour._replace(period=period)
-        key, after = (
-            of_period.encode(),
-            totals if period.is_hour else summed_again(state, of_period),
-        )
+        key = of_period.encode()
+        after = totals if period.is_hour else summed_again(state, of_period)
         state.put(key, after._replace(salt=chained_salt(context, key, state.get(key))).encode())
 
 
@@ -305,7 +310,8 @@ def _span_after(
 
     `taken` has that hour's recount, and gets those of other hours.
     """
-    hour, counted = operation.hour, taken[0]
+    hour = operation.hour
+    counted = taken[0]
     after = span._replace(samples=span.samples - counted.presented + counted.totals.samples)
     if not after.samples:
         return None
@@ -337,7 +343,7 @@ def _read_hour(twin_id: str, series: str, time_us: int, limits: Limits) -> Total
 
 
 def _check_within(hour: TotalsKey, times_us: Iterable[int]) -> None:
-    if any(each - each % HOUR_US != hour.period.from_us for each in times_us):
+    if any(time_us - time_us % HOUR_US != hour.period.from_us for time_us in times_us):
         detail = f"not all its samples are in the hour from {hour_text(hour.period.from_us)}"
         raise LedgerError(Code.BAD_CORRECTION, detail)
 
@@ -347,7 +353,8 @@ def _read_changes(
 ) -> tuple[tuple[SampleChange, ...], int]:
     """Returns the changes and their work."""
     _check_within(hour, [message.time_us for message in messages])
-    changes, work = [], 0
+    changes = []
+    work = 0
     for message in messages:
         values: list[CanonicalValue] = [from_wire(message.old_value, limits)]
         if message.HasField("new_value"):
@@ -355,8 +362,8 @@ def _read_changes(
         elif not message.withdraw:
             detail = "a change has a new value, or withdraws the sample (true)"
             raise LedgerError(Code.BAD_CORRECTION, detail)
-        work += _CHANGE_WORK + sum([checked_sample_size(hour.series, each) for each in values])
-        if len({sample_bytes(message.time_us, each) for each in values}) < len(values):
+        work += _CHANGE_WORK + sum([checked_sample_size(hour.series, value) for value in values])
+        if len({sample_bytes(message.time_us, value) for value in values}) < len(values):
             time = Timestamp(message.time_us).isoformat()
             raise LedgerError(Code.BAD_CORRECTION, f"the new value at {time} equals the old one")
         new = None if message.withdraw else values[-1]

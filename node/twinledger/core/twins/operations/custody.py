@@ -61,9 +61,10 @@ def hand_over(state: StateDraft, message: HandOver, context: Context) -> Event:
     """
     twin = load_twin(state, TwinId(message.twin_id))
     before = custody.find_custody(state, twin.twin_id)
-    giver, receiver = MemberName(message.giver), MemberName(message.receiver)
+    giver = MemberName(message.giver)
+    receiver = MemberName(message.receiver)
     # By member and not by role, which a reader who rebuilds the twin does not know.
-    is_absent = all(each.member != giver for each in context.authors)
+    is_absent = all(author.member != giver for author in context.authors)
     is_take_over = before is not None and bool(before.report) and is_absent
     observed_at_us = optional(message, "observed_at_us")
     entry = CustodyEntry(
@@ -122,7 +123,8 @@ def _check_time(
 
 def _check_part(state: StateView, message: HandOver, entry: CustodyEntry) -> None:
     """Checks that a part goes with its container, and is still in it."""
-    container, part = TwinId(message.container), TwinId(message.twin_id)
+    container = TwinId(message.container)
+    part = TwinId(message.twin_id)
     record = custody.find_custody(state, container)
     last = None if record is None else custody.load_entries(state, container, [record.entries])[0]
     if last is None or _passage(last) != _passage(entry):
@@ -165,8 +167,10 @@ def _append(
     entry: CustodyEntry,
     context: Context,
 ) -> None:
-    key, number = custody.custody_key(twin_id), 1 + (0 if before is None else before.entries)
-    previous, entry_key = state.get(key), custody.entry_key(twin_id, number)
+    key = custody.custody_key(twin_id)
+    number = 1 + (0 if before is None else before.entries)
+    previous = state.get(key)
+    entry_key = custody.entry_key(twin_id, number)
     report = entry.kind.value if entry.kind.is_report else ""
     record = CustodyRecord(entry.receiver, number, report, entry.since_us)
     state.put(key, record.encode(chained_salt(context, key, previous)))
@@ -190,7 +194,8 @@ def report(state: StateDraft, message: ReportCustody, context: Context) -> Event
             BAD_HAND_OVER_TIME.
     """
     twin = load_twin(state, TwinId(message.twin_id))
-    before, member = custody.find_custody(state, twin.twin_id), MemberName(message.custodian)
+    before = custody.find_custody(state, twin.twin_id)
+    member = MemberName(message.custodian)
     observed_at_us = optional(message, "observed_at_us")
     if not context.rebuilding:
         if not has_keeper(context, twin.owner):

@@ -48,14 +48,15 @@ def put_fleet_rule(state: StateDraft, operation: PutFleetRule, context: Context)
     Raises:
         LedgerError: ACCESS_DENIED, MODEL_NOT_FOUND or POLICY_TOO_LARGE.
     """
-    member, name = context.first_member, fleets.fleet_name(operation.model)
+    member = context.first_member
+    name = fleets.fleet_name(operation.model)
     fleet = _administered(state, context)
     load_model(state, operation.model)
     fleet[name] = fleet.get(name, NO_POLICY).with_rule(operation.rule)
     bytes_max = fleets.RULES_MAX * RULE_BYTES
     if (
         len(fleet) > fleets.MODELS_MAX
-        or sum([each.size for each in fleet.values()]) > fleets.RULES_MAX
+        or sum([policy.size for policy in fleet.values()]) > fleets.RULES_MAX
         or len(fleets.encode_fleet(fleet)) > bytes_max
     ):
         limit = f"{fleets.RULES_MAX} rules for {fleets.MODELS_MAX} models in {bytes_max:,} bytes"
@@ -91,7 +92,8 @@ def delete_fleet_rule(state: StateDraft, operation: DeleteFleetRule, context: Co
     Raises:
         LedgerError: ACCESS_DENIED or NO_SUCH_POLICY_ENTRY.
     """
-    member, name = context.first_member, fleets.fleet_name(operation.model)
+    member = context.first_member
+    name = fleets.fleet_name(operation.model)
     fleet = _administered(state, context)
     rules = fleet.get(name, NO_POLICY)
     rule = rules.rule(operation.path, operation.subject, operation.effect)

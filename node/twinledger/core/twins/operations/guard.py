@@ -142,7 +142,7 @@ def rules_work(path: str, authors: int) -> int:
 
 def has_keeper(context: Context, member: MemberName) -> bool:
     """Returns whether some author is an admin or operator of a member."""
-    return any(each.role in KEEPERS and each.member == member for each in context.authors)
+    return any(author.role in KEEPERS and author.member == member for author in context.authors)
 
 
 def require_keeper(context: Context, member: MemberName, action: str) -> None:

@@ -212,7 +212,7 @@ def update(state: StateDraft, operation: UpdateTwin, context: Context) -> Event:
     granted = _NO_PATHS
     if protection is not None:
         granted = protection.granted(context.authors[0].identity, guard.access, paths)
-        paths = [each for each in paths if each not in granted]
+        paths = [path for path in paths if path not in granted]
     guard.require(Permission.WRITE, paths, operation.expected_version)
     if protection is not None:
         _require_consent(state, protection, operation, context)
@@ -344,10 +344,11 @@ def change_properties(
     any. No access rule counts for the `granted` paths.
     """
     if guard.access.policy is not NO_POLICY:
-        maps = [each.rule_path for each in operation.changes if type(each.value) is dict]
-        guard.require_no_guard_inside([each for each in maps if each not in granted])
+        maps = [change.rule_path for change in operation.changes if type(change.value) is dict]
+        guard.require_no_guard_inside([mapping for mapping in maps if mapping not in granted])
     grown = _apply_changes(state, guard, operation.changes, context, operation.observed_at_us)
-    count, limit = guard.twin.property_count + grown, context.limits.max_properties
+    count = guard.twin.property_count + grown
+    limit = context.limits.max_properties
     if grown > 0 and count > limit:
         many = f"{count:,}" if guard.shows_twin(operation.changes[0].rule_path) else "too many"
         detail = f"{guard.twin.twin_id} would have {many} properties; the limit is {limit:,}"

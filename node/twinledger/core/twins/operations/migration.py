@@ -129,7 +129,8 @@ def migrate(state: StateDraft, operation: MigrateTwin, context: Context) -> Even
     if protection:
         require_consent(state, protection.to_migrate(), context)
     model = _new_model(state, twin, operation.model)
-    previous, twin = twin, replace(twin, model=model.id)
+    previous = twin
+    twin = replace(twin, model=model.id)
     guard = Guard(twin, guard.access, guard.authors, rebuilding=guard.rebuilding)
     try:
         count = change_properties(guard, operation, state, context)
@@ -166,7 +167,8 @@ def _require_rights(guard: Guard, operation: MigrateTwin) -> None:
 
 def _new_model(state: StateDraft, twin: TwinRecord, model_id: str) -> CompiledModel:
     """Returns the new model, if it is all that a relationship to the twin may have demanded."""
-    model, previous = load_model(state, model_id), model_of(state, twin)
+    model = load_model(state, model_id)
+    previous = model_of(state, twin)
     if model is None:
         raise LedgerError(Code.MODEL_NOT_FOUND, f"{excerpt(model_id)} is a label, not a model")
     lost = set(previous.lineage()) - set(model.lineage()) if previous else set()
@@ -207,7 +209,8 @@ def _check_relationships(
     operation: MigrateTwin,
     context: Context,
 ) -> None:
-    count, listed = tallies.outgoing_count(state, twin.twin_id), operation.relationships
+    count = tallies.outgoing_count(state, twin.twin_id)
+    listed = operation.relationships
     if count != len(listed):
         raise _outdated(twin, f"has {count:,} relationships, not {len(listed):,}")
     described = []
@@ -242,7 +245,8 @@ def _migrate_work(operation: MigrateTwin, authors: int) -> int:
 
 def _disclose(message: operation_pb2.MigrateTwin, viewer: Viewer) -> operation_pb2.MigrateTwin:
     """Returns the readable changes; the lists and the size only to a viewer who reads them all."""
-    twin_id, part = TwinId(message.twin_id), with_readable_changes(message, viewer)
+    twin_id = TwinId(message.twin_id)
+    part = with_readable_changes(message, viewer)
     if all(viewer.reads_kind(PROPERTY, twin_id, key) for key in message.properties) and all(
         viewer.reads_kind(RELATIONSHIP, twin_id, f"{RELATIONSHIPS}/{key}")
         for key in message.relationships

@@ -214,7 +214,8 @@ class TransferTwin:
 
 
 def _read_transfer(message: operation_pb2.TransferTwin, _limits: Limits) -> TransferTwin:
-    fields, new_owner = _read_twin_fields(message), names.member(message.new_owner)
+    fields = _read_twin_fields(message)
+    new_owner = names.member(message.new_owner)
     rules = tuple(message.rules[: binding.FOLLOWED_MAX + 1])
     if len(rules) > binding.FOLLOWED_MAX or not all(map(names.is_rule_version, rules)):
         detail = f"a transfer lists at most {binding.FOLLOWED_MAX} versions like acme/service@2"
@@ -289,8 +290,8 @@ def _administered(
     is_repair = isinstance(operation, PutSignOff | DeleteSignOff) and policy.sign_off(path)
     if is_repair and not context.rebuilding:
         guard.require_at(Permission.ADMINISTER, path)
-        for each in guard.access.sign_offs(Permission.ADMINISTER, path):
-            _require_remaining(state, guard, each)
+        for sign_off in guard.access.sign_offs(Permission.ADMINISTER, path):
+            _require_remaining(state, guard, sign_off)
         guard.require_version(operation.expected_version, path)
     else:
         guard.require(Permission.ADMINISTER, (path,), operation.expected_version)
@@ -315,7 +316,7 @@ def without_released(state: StateView, sign_off: SignOff) -> SignOff:
 
     It still needs as many signatures as before, unless too few parties are left.
     """
-    left = [each for each in sign_off.parties if not is_released(state, _member_in(each))]
+    left = [party for party in sign_off.parties if not is_released(state, _member_in(party))]
     return replace(sign_off, parties=tuple(left), required=min(sign_off.required, len(left)))
 
 

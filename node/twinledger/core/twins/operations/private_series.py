@@ -77,8 +77,8 @@ def _check_series(message: _Named, depth: int) -> None:
     if not 1 <= len(message.series) <= SERIES_MAX or not _ascends(message.series):
         detail = f"a list of series has 1 to {SERIES_MAX:,} names, strictly ascending"
         raise LedgerError(Code.BAD_PATH, detail)
-    for each in message.series:
-        names.path(each, depth)
+    for series in message.series:
+        names.path(series, depth)
 
 
 def _check_readers(readers: Sequence[str], keep_days: int = 0) -> None:
@@ -110,7 +110,8 @@ def _require_members(
 
 def manages(guard: Guard, series: str) -> bool:
     """Returns whether the authors may change the readers of a series, apart from sign-offs."""
-    decide, path = guard.access.decide, series_leaf_key(series)
+    decide = guard.access.decide
+    path = series_leaf_key(series)
     return any(
         decide(author, Permission.ADMINISTER, path).allowed
         or (
@@ -128,7 +129,9 @@ class _Edit:
     def __init__(
         self, state: StateDraft, twin: TwinRecord, message: _Named, context: Context
     ) -> None:
-        self.state, self.twin, self.context = state, twin, context
+        self.state = state
+        self.twin = twin
+        self.context = context
         self.guard = Guard.of(state, twin, context)
         self.private = bindings.find_private_twin(state, twin.twin_id) or PrivateTwin(0)
         self.before = {
@@ -144,8 +147,10 @@ class _Edit:
 
     def _charge(self, rules: list[str]) -> None:
         state, twin_id = self.state, self.twin.twin_id
-        every = [each for series in self.before.values() if series for each in series.bindings]
-        named = {(each.owner, each.readers, each.keep_days) for each in every}
+        every = [
+            binding for series in self.before.values() if series for binding in series.bindings
+        ]
+        named = {(binding.owner, binding.readers, binding.keep_days) for binding in every}
         work = changing.COLLECTION_WORK * (len(self.private.collections) + 2 * len(named))
         work += changing.record_work(state, bindings.private_twin_key(twin_id))
         for name in self.before:
@@ -240,7 +245,8 @@ def bind(state: StateDraft, message: BindSeries, context: Context) -> Event:
 
 
 def _check_named(edit: _Edit, message: BindSeries) -> None:
-    guard, model = edit.guard, model_of(edit.state, edit.twin)
+    guard = edit.guard
+    model = model_of(edit.state, edit.twin)
     for name in message.series:
         path = series_leaf_key(name)
         if not manages(guard, name):
@@ -255,19 +261,29 @@ def _check_named(edit: _Edit, message: BindSeries) -> None:
 
 
 def _add_bindings(edit: _Edit, changed: list[str], message: BindSeries) -> None:
-    context, listed, has_ended = edit.context, [*edit.private.series], False
-    terms, reopens = (edit.twin.owner, tuple(message.readers), message.keep_days), message.reopens
+    context = edit.context
+    listed = [*edit.private.series]
+    has_ended = False
+    terms = (edit.twin.owner, tuple(message.readers), message.keep_days)
+    reopens = message.reopens
     for name in changed:
         series = edit.before[name]
         earlier = () if series is None else series.bindings
-        has_ended |= not all(each.ended for each in earlier)
-        kept = [changing.ended(each, context) for each in earlier]
-        from_us = max([it.to_us for it in kept if not (reopens and it.erased)], default=0)
+        has_ended |= not all(series_binding.ended for series_binding in earlier)
+        kept = [changing.ended(series_binding, context) for series_binding in earlier]
+        from_us = max(
+            [
+                series_binding.to_us
+                for series_binding in kept
+                if not (reopens and series_binding.erased)
+            ],
+            default=0,
+        )
         new = SeriesBinding(*terms, from_us, CALENDAR_END_US, context.height)
         added = legs.legs_of(edit.state, edit.twin, new, context)
         edit.store(name, len(listed) if series is None else series.number, [*kept, *added])
-        for each in added:
-            edit.use(Collection(each.owner, each.readers, each.keep_days))
+        for binding in added:
+            edit.use(Collection(binding.owner, binding.readers, binding.keep_days))
         if series is None:
             listed.append(name)
     number = edit.private.number or changing.number_twin(edit.state, edit.twin.twin_id, context)
@@ -278,7 +294,8 @@ def _add_bindings(edit: _Edit, changed: list[str], message: BindSeries) -> None:
 def _check_changed(
     edit: _Edit, changed: list[str], message: BindSeries, default: defaults.PrivateModel | None
 ) -> None:
-    readers, keep_days = tuple(message.readers), message.keep_days
+    readers = tuple(message.readers)
+    keep_days = message.keep_days
     is_default = default is not None and (default.readers, default.keep_days) == (
         readers,
         keep_days,
@@ -316,7 +333,7 @@ def _check_replaced(edit: _Edit, name: str, message: BindSeries) -> None:
             detail += f" is for {', '.join(current.readers)}, and kept for {kept}"
         raise LedgerError(Code.READERS_DIFFER, detail)
     after = bindings.find_private_series(edit.state, edit.twin.twin_id, name) or series
-    free = sum(bool(each.sold or each.handed_us) for each in series.bindings)
+    free = sum(bool(binding.sold or binding.handed_us) for binding in series.bindings)
     if len(after.bindings) > min(free + BINDINGS_MAX, BINDING_END):
         detail = (
             f"an owner may name the readers of {edit.part(name)} {BINDINGS_MAX} times, and all"
@@ -326,7 +343,7 @@ def _check_replaced(edit: _Edit, name: str, message: BindSeries) -> None:
 
 
 def _sold_count(series: PrivateSeries) -> int:
-    return sum(each.sold > 0 for each in series.bindings)
+    return sum(binding.sold > 0 for binding in series.bindings)
 
 
 def _is_within(edit: _Edit, series: int, collections: int, size: int) -> bool:
@@ -345,7 +362,8 @@ def _is_open(edit: _Edit, name: str, readers: tuple[str, ...]) -> bool:
 
 
 def _require_consent(edit: _Edit, name: str, message: BindSeries, *, is_default: bool) -> None:
-    series, readers = edit.before[name], tuple(message.readers)
+    series = edit.before[name]
+    readers = tuple(message.readers)
     if series is None and not is_default:
         try:
             edit.context.require_voter(edit.twin.owner)
@@ -380,7 +398,8 @@ def _begin_restricting(
 ) -> tuple[_Edit, MemberName, list[PrivateSeries]]:
     """Checks the rights; returns the owner whose bindings are reached, and the named series."""
     twin = load_twin(state, TwinId(message.twin_id))
-    edit, owner = _Edit(state, twin, message, context), message.former_owner or twin.owner
+    edit = _Edit(state, twin, message, context)
+    owner = message.former_owner or twin.owner
     if owner == twin.owner:
         edit.private = replace(edit.private, restricted=True)
     if not context.rebuilding:  # a reader may lack updates that were withheld from it
@@ -390,13 +409,19 @@ def _begin_restricting(
             context.require_admin(MemberName(owner))
         edit.require_version(message)
         for name, series in edit.before.items():
-            own = [each for each in series.bindings if each.owner == owner] if series else []
+            own = (
+                [binding for binding in series.bindings if binding.owner == owner] if series else []
+            )
             if not own:
                 detail = f"{edit.part(name)} has no private period of that owner"
                 raise LedgerError(Code.SERIES_NOT_BOUND, detail)
-            if all(each.erased for each in own):
+            if all(binding.erased for binding in own):
                 raise LedgerError(Code.SERIES_ERASED, edit.part(name))
-    return edit, MemberName(owner), [each for each in edit.before.values() if each is not None]
+    return (
+        edit,
+        MemberName(owner),
+        [private_series for private_series in edit.before.values() if private_series is not None],
+    )
 
 
 def _end_restricting(edit: _Edit, owner: str, changed: set[str], kind: EventKind) -> Event:
@@ -420,14 +445,17 @@ def erase(state: StateDraft, message: EraseSeries, context: Context) -> Event:
     if protection:
         for path in map(series_leaf_key, message.series):
             require_consent(state, protection.to_erase(path), context)
-    height, changed = context.height, set[str]()
+    height = context.height
+    changed = set[str]()
     for series in named:
         after = [*series.bindings]
-        for position, it in enumerate(series.bindings):
-            if it.owner == owner and not it.erased:
-                closed = it.closed or height
-                after[position] = replace(changing.ended(it, context), closed=closed, erased=height)
-                changed.add(it.collection)
+        for position, binding in enumerate(series.bindings):
+            if binding.owner == owner and not binding.erased:
+                closed = binding.closed or height
+                after[position] = replace(
+                    changing.ended(binding, context), closed=closed, erased=height
+                )
+                changed.add(binding.collection)
         edit.store(series.name, series.number, after)
     return _end_restricting(edit, owner, changed, EventKind.SERIES_ERASED)
 
@@ -441,25 +469,28 @@ def unshare(state: StateDraft, message: UnshareSeries, context: Context) -> Even
     edit, owner, named = _begin_restricting(state, message, context)
     sold_size = edit.private.sold_size if owner == edit.twin.owner else 0
     has_room = edit.size_before - sold_size <= BYTES_MAX
-    height, lost, changed = context.height, frozenset(message.readers), set[str]()
+    height = context.height
+    lost = frozenset(message.readers)
+    changed = set[str]()
     for series in named:
-        after, losses = [*series.bindings], set[tuple[tuple[str, ...], ...]]()
+        after = [*series.bindings]
+        losses = set[tuple[tuple[str, ...], ...]]()
         most = min(_sold_count(series) + 2 * BINDINGS_MAX, BINDING_END)
-        for position, it in enumerate(series.bindings):
-            if it.owner != owner or not (own := [*legs.losses(it, lost)]):
+        for position, binding in enumerate(series.bindings):
+            if binding.owner != owner or not (own := [*legs.losses(binding, lost)]):
                 continue
-            standing, gone = legs.unshared(it, lost)
-            after[position] = kept = replace(it, named=standing)
-            changed.add(it.collection)
+            standing, gone = legs.unshared(binding, lost)
+            after[position] = kept = replace(binding, named=standing)
+            changed.add(binding.collection)
             losses.update(own)
             if not gone:
                 continue
-            removed = (*it.removed, *[(each, height) for each in sorted(gone)])
-            after[position] = replace(kept, closed=it.closed or height, removed=removed)
-            room = 2 * BINDINGS_MAX if it.sold else most
-            if it.custodian and it.ended:  # or a box's old legs would take all the room
+            removed = (*binding.removed, *[(each, height) for each in sorted(gone)])
+            after[position] = replace(kept, closed=binding.closed or height, removed=removed)
+            room = 2 * BINDINGS_MAX if binding.sold else most
+            if binding.custodian and binding.ended:  # or a box's old legs would take all the room
                 room = legs.BINDINGS_MAX * (position >= len(series.bindings) - legs.PAST_MAX)
-            if has_room and not it.closed and len(after) < room:
+            if has_room and not binding.closed and len(after) < room:
                 after += _successor(edit, kept, after[position].present_readers)
         if not context.rebuilding:
             _check_losses(edit, series.name, owner, sorted(losses))
@@ -469,7 +500,8 @@ def unshare(state: StateDraft, message: UnshareSeries, context: Context) -> Even
 
 def _successor(edit: _Edit, it: SeriesBinding, readers: tuple[str, ...]) -> list[SeriesBinding]:
     """Returns the binding that takes a closed one's samples from now on, if there is room."""
-    collection, listed = Collection(it.owner, readers, it.keep_days), edit.private.collections
+    collection = Collection(it.owner, readers, it.keep_days)
+    listed = edit.private.collections
     if not it.sold and len(listed) >= 2 * COLLECTIONS_MAX and collection.id not in listed:
         return []
     edit.use(collection, is_sold=it.sold > 0)
@@ -513,10 +545,11 @@ def set_private_model(state: StateDraft, message: SetPrivateModel, context: Cont
         LedgerError: ACCESS_DENIED, MODEL_NOT_FOUND, BAD_READERS, READER_LEFT, POLICY_TOO_LARGE or
             NO_SUCH_POLICY_ENTRY.
     """
-    member, name = context.first_member, fleets.fleet_name(message.model)
+    member = context.first_member
+    name = fleets.fleet_name(message.model)
     context.require_admin(member)
     before = defaults.load_private_models(state, member)
-    models = [each for each in before.values() if each.model != name]
+    models = [model for model in before.values() if model.model != name]
     if message.readers:
         load_model(state, message.model)
         _require_members(state, message.readers, member, context)
@@ -535,7 +568,10 @@ def set_private_model(state: StateDraft, message: SetPrivateModel, context: Cont
 
 def _work(message: _Named, authors: int) -> int:
     readers = len(getattr(message, "readers", ()))
-    each = [changing.SERIES_WORK + readers + 5 * rules_work(it, authors) for it in message.series]
+    each = [
+        changing.SERIES_WORK + readers + 5 * rules_work(series, authors)
+        for series in message.series
+    ]
     return _READER_WORK * readers + sum(each)
 
 
@@ -543,7 +579,9 @@ def _disclose[Message: (BindSeries, UnshareSeries, EraseSeries)](
     message: Message, viewer: Viewer
 ) -> Message | None:
     twin_id = TwinId(message.twin_id)
-    readable = [each for each in message.series if viewer.reads(twin_id, series_leaf_key(each))]
+    readable = [
+        series for series in message.series if viewer.reads(twin_id, series_leaf_key(series))
+    ]
     if len(readable) == len(message.series):
         return message
     part = type(message)()

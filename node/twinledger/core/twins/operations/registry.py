@@ -108,8 +108,10 @@ def read_operation(message: operation_pb2.Operation, limits: Limits) -> ParsedOp
     field = message.WhichOneof("kind")
     if field is None:
         raise LedgerError(Code.UNKNOWN_OPERATION)
-    kind, fields = KINDS[field], getattr(message, field)
-    value, protocol = kind.read(fields, limits), kind.protocol
+    kind = KINDS[field]
+    fields = getattr(message, field)
+    value = kind.read(fields, limits)
+    protocol = kind.protocol
     return ParsedOperation(kind, value, FIRST_VERSION if protocol is None else protocol(fields))
 
 

@@ -255,9 +255,12 @@ def end_rule(state: StateDraft, operation: rule_pb2.EndRule, context: Context) -
     Raises:
         LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, RULE_NOT_FOLLOWING or PARTY_MISSING.
     """
-    twin, rule = load_twin(state, TwinId(operation.twin_id)), operation.rule
+    twin = load_twin(state, TwinId(operation.twin_id))
+    rule = operation.rule
     if not context.rebuilding:
-        if not any(each.role in VOTERS and each.member == twin.owner for each in context.authors):
+        if not any(
+            author.role in VOTERS and author.member == twin.owner for author in context.authors
+        ):
             detail = f"only an admin or a delegate of the owner of {twin.twin_id} may do this"
             raise LedgerError(Code.ACCESS_DENIED, detail)
         followed = binding.load_followed(state, twin.twin_id)

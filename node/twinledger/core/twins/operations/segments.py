@@ -72,7 +72,7 @@ def _check_form(message: _OfDay, code: Code, *hashes: bytes) -> None:
         raise LedgerError(code, "a collection's id has 32 hex digits in lower case")
     if len(message.root) != ROOT_BYTES or not least <= greatest < KEY_END:
         raise LedgerError(code, "a root has two ascending keys and a hash")
-    if any(len(each) != HASH_SIZE for each in hashes):
+    if any(len(digest) != HASH_SIZE for digest in hashes):
         raise LedgerError(code, f"a hash has {HASH_SIZE} bytes")
 
 
@@ -232,9 +232,9 @@ def _require_consent(state: StateDraft, message: CommitSegment, context: Context
         ]
         protection = protection_of(state, load_twin(state, twin_id), context, len(series))
         objections += [  # the author may be a stranger to all but the first
-            each if is_first else each._replace(change=_MAY_CORRECT)
+            objection if is_first else objection._replace(change=_MAY_CORRECT)
             for is_first, path in series
-            for each in (protection.to_rewrite(path, "corrects it") if protection else ())
+            for objection in (protection.to_rewrite(path, "corrects it") if protection else ())
         ]
     require_consent(state, objections, context)
 
@@ -254,7 +254,7 @@ def committed_segments(
         if b"SEGMENT_COMMITTED" in stored and (receipt := Receipt.decode(stored)).committed:
             signed = transaction_pb2.SignedTransaction.FromString(raw)
             body = transaction_pb2.TransactionBody.FromString(signed.body)
-            authors = tuple(IdentityName(each.identity) for each in body.authors)
+            authors = tuple(IdentityName(author.identity) for author in body.authors)
             transaction_id = TransactionId(receipt.transaction_id)
             origin = Origin(transaction_id, authors, None, time_us, height, index)
             for operation in body.operations:
@@ -289,7 +289,8 @@ def check_seal(state: StateView, message: SealDay, author: IdentityRecord, time_
 
 def seal(state: StateDraft, message: SealDay, context: Context) -> Event:
     """Adds a seal to its day, or raises as `check_seal` does."""
-    key, author = day_key(message.collection, message.day), context.authors[0]
+    key = day_key(message.collection, message.day)
+    author = context.authors[0]
     charge_capped(context, record_work(state, key))
     day = check_seal(state, message, author, context.time_us)
     stated = (message.number, message.segments, message.digest, message.root, message.file)
@@ -304,7 +305,8 @@ def answer(state: StateDraft, message: AnswerSeal, context: Context) -> Event:
     Raises:
         LedgerError: SERIES_NOT_BOUND, ACCESS_DENIED or BAD_SEAL.
     """
-    key, author = day_key(message.collection, message.day), context.authors[0]
+    key = day_key(message.collection, message.day)
+    author = context.authors[0]
     charge_capped(context, record_work(state, key))
     readers = _load_collection(state, message).readers
     if author.role not in READ_ALL or not collections.is_holder(readers, author.member):
@@ -316,7 +318,7 @@ def answer(state: StateDraft, message: AnswerSeal, context: Context) -> Event:
     if day is None or named is None or named.root != message.root:
         raise LedgerError(Code.BAD_SEAL, f"the day has no seal {message.number} with this root")
     confirmed, disputed = (
-        [each for each in answers if member_of(each) != author.member]
+        [identity for identity in answers if member_of(identity) != author.member]
         for answers in (named.confirmed, named.disputed)
     )
     (confirmed if message.confirms else disputed).append(author.identity)

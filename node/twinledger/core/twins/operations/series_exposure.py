@@ -46,7 +46,7 @@ def with_asked(operations: Sequence[ParsedOperation]) -> Iterator[tuple[int, Par
 def sampled_series(operation: ParsedOperation) -> list[str]:
     """Returns the series for which an operation carries samples."""
     if operation.kind.message is Record:
-        return [each.series for each in operation.value.batches]
+        return [batch.series for batch in operation.value.batches]
     is_carrier = operation.kind.message in exposure.SAMPLE_CARRIERS
     return [operation.value.hour.series] if is_carrier else []
 
@@ -67,9 +67,14 @@ def exposed_value(
     state: CountedState, operations: Sequence[ParsedOperation], member: str, *, is_public: bool
 ) -> Exposed | None:
     """Returns the first such value in a transaction of a member, whether or not that succeeds."""
-    every, course = [*with_asked(operations)], _Course(state, member)
-    binds = [each.value for _, each in every if each.kind.message is BindSeries]
-    bound = {(each.twin_id, name) for each in binds for name in each.series}
+    every = [*with_asked(operations)]
+    course = _Course(state, member)
+    binds = [
+        parsed_operation.value
+        for _, parsed_operation in every
+        if parsed_operation.kind.message is BindSeries
+    ]
+    bound = {(bind.twin_id, name) for bind in binds for name in bind.series}
     for index, operation in every:
         course.take(operation.kind.message, operation.value)
         is_record = operation.kind.message is Record

@@ -130,15 +130,17 @@ def read_batch(message: telemetry_pb2.Batch, series: PropertyPath, limits: Limit
     """Makes the checks of a series' batch that need no state."""
     offer_interpreter_lock()
     times_us: list[int] = message.times_us[:]
-    doubles, ints, others = message.doubles, message.ints, message.values
+    doubles = message.doubles
+    ints = message.ints
+    others = message.values
     lengths = [each for each in [len(doubles), len(ints), len(others)] if each]
     if lengths != [len(times_us)]:
         columns = " and ".join(map(str, lengths)) or "no"
         raise LedgerError(Code.BAD_BATCH, f"{series} has {len(times_us)} times, {columns} values")
     _check_times(series, times_us)
     if others:
-        values = [from_wire(each, limits) for each in others]
-        work = sum([_VALUE_WORK + _checked_size(series, each) for each in values])
+        values = [from_wire(other, limits) for other in others]
+        work = sum([_VALUE_WORK + _checked_size(series, value) for value in values])
         return Batch(series, times_us, values, work)
     column: list[Any] = ints[:] if ints else _checked_doubles(series, doubles[:])
     return Batch(series, times_us, column, len(column) * _SAMPLE_WORK[type(column[0])])
@@ -149,7 +151,8 @@ def _check_times(series: str, times_us: list[int]) -> None:
         if times_us[index] < times_us[index - 1]:
             detail = f"in {series}, times_us[{index}] is less than the time before it"
             raise LedgerError(Code.BAD_BATCH, detail)
-    first_us, last_us = times_us[0], times_us[-1]
+    first_us = times_us[0]
+    last_us = times_us[-1]
     if first_us < 0:
         raise LedgerError(Code.BAD_SAMPLE_TIME, f"{first_us} in {series} is before 1970")
     if last_us >= CALENDAR_END_US:
@@ -266,7 +269,7 @@ def _conformed(batch: Batch, model: CompiledModel, guard: Guard) -> list[Any]:
 def _unchecked(batch: Batch, span: SeriesSpan | None) -> list[Any]:
     """Returns the values to store without a model: ints that follow a double are doubles."""
     if span is not None and type(batch.values[0]) is int and span.ends_in_double:
-        return [numbers.double_if_equal(each) for each in batch.values]
+        return [numbers.double_if_equal(value) for value in batch.values]
     return batch.values
 
 

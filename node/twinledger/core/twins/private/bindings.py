@@ -273,7 +273,8 @@ class PrivateTwin:
 
     def encode(self, salt: bytes) -> bytes:
         """Returns the canonical leaf."""
-        middle, sold = (self.number, self.restricted, salt), (self.sold_series, self.sold_size)
+        middle = (self.number, self.restricted, salt)
+        sold = (self.sold_series, self.sold_size)
         return _TWIN_FORM.encode(self.changed, [*self.collections], *middle, [*self.series], *sold)
 
     @classmethod

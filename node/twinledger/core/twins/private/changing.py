@@ -114,7 +114,8 @@ def with_kept_terms(
     note_in_collections(state, private.collections, Change(context.height, private.number, False))
     if private.changed != context.height:
         key = terms.former_terms_key(twin.twin_id, context.height)
-        policy, salt = state.get(policy_key(twin.twin_id)) or b"", chained_salt(context, key, raw)
+        policy = state.get(policy_key(twin.twin_id)) or b""
+        salt = chained_salt(context, key, raw)
         custody = state.get(custody_key(twin.twin_id)) or b""
         former = terms.FormerTerms(twin.model, policy, private.changed, twin.retired, salt, custody)
         state.put(key, former.encode())
@@ -133,19 +134,21 @@ def sell_series(
     if not (size := tallies.private_bytes(state, twin_id)):
         return
     private = with_kept_terms(state, twin, context, rewrites_series=True)
-    origin, height = origin_of(context, observed_at_us), context.height
+    origin = origin_of(context, observed_at_us)
+    height = context.height
     _require_room(twin_id, len(private.series), SOLD_SERIES_MAX, "private series")
     _require_room(twin_id, size, SOLD_BYTES_MAX, "bytes that name readers")
     for series in bindings.private_series_of(state, twin_id):
         _require_room(twin_id, len(series.bindings), SOLD_BINDINGS_MAX, "periods in one series")
-        if not all(each.sold for each in series.bindings):
+        if not all(binding.sold for binding in series.bindings):
             sold = [
-                it if it.sold else replace(ended(it, context), sold=height)
-                for it in series.bindings
+                binding if binding.sold else replace(ended(binding, context), sold=height)
+                for binding in series.bindings
             ]
             after = PrivateSeries(series.name, series.number, tuple(sold), origin)
             store_series(state, twin_id, after, context)
-    count, size = len(private.series), tallies.private_bytes(state, twin_id)
+    count = len(private.series)
+    size = tallies.private_bytes(state, twin_id)
     private = replace(private, collections=(), restricted=False, sold_series=count, sold_size=size)
     store_twin(state, twin_id, private, context)
 

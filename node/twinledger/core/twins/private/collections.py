@@ -39,14 +39,14 @@ def is_custodian(reader: str) -> bool:
 
 def is_holder(readers: Iterable[str], member: str) -> bool:
     """Returns whether a member has one of these readers. It may have left the consortium."""
-    fixed = (each for each in readers if not is_custodian(each))
+    fixed = (reader for reader in readers if not is_custodian(reader))
     return any(each == EVERY_MEMBER or member_of_reader(each) == member for each in fixed)
 
 
 def named_holders(readers: Iterable[str]) -> set[MemberName]:
     """Returns the members that readers name; raises BAD_SUBJECT or BAD_READERS for no reader."""
-    subjects = (Subject.parse(each) for each in readers if each != EVERY_MEMBER)
-    return {member_of_reader(each.text) for each in subjects if not each.of_custodian}
+    subjects = (Subject.parse(reader) for reader in readers if reader != EVERY_MEMBER)
+    return {member_of_reader(subject.text) for subject in subjects if not subject.of_custodian}
 
 
 def first_kept_day(keep_days: int, time_us: int) -> int:

@@ -36,7 +36,7 @@ def agreed_series(definition: Definition) -> list[tuple[str, str]]:
     if definition.second is None or not definition.second.terms.parties:
         return []
     related = [related_path(each) for each in definition.paths if each.startswith(RELATED)]
-    paths = [*[("", each) for each in definition.watched_paths], *related]
+    paths = [*[("", watched_path) for watched_path in definition.watched_paths], *related]
     return sorted({(link, name) for link, path in paths for name in series_at([path])})
 
 
@@ -77,6 +77,6 @@ def must_agree(
         return True
     latest = series.latest
     removed = dict(latest.removed)
-    before = latest.named or [each for each in latest.readers if each not in removed]
+    before = latest.named or [reader for reader in latest.readers if reader not in removed]
     is_shorter = keep_days > 0 and not 0 < latest.keep_days <= keep_days
     return loses_reader(party, before, readers) or (is_shorter and _may_hold(before, party))

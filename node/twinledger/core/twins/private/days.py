@@ -133,7 +133,11 @@ class Seal:
         """The members that vouch for it, each with the identity that said so."""
         against = set(map(member_of, self.disputed))
         identities = (self.sealer, *self.confirmed)
-        return {member_of(each): each for each in identities if member_of(each) not in against}
+        return {
+            member_of(identity): identity
+            for identity in identities
+            if member_of(identity) not in against
+        }
 
 
 def _seal_value(seal: Seal) -> CanonicalValue:
@@ -167,7 +171,7 @@ class Day:
 
     def encode(self) -> bytes:
         """Returns the canonical leaf."""
-        seals = [_seal_value(each) for each in self.seals]
+        seals = [_seal_value(seal) for seal in self.seals]
         return _DAY_FORM.encode(self.digest, self.first_height, self.height, seals, self.segments)
 
     @classmethod

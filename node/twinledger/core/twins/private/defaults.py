@@ -61,7 +61,7 @@ def _read_entry(name: str, item: CanonicalValue) -> PrivateModel:
 
 def encode_private_models(models: Iterable[PrivateModel]) -> bytes:
     """Returns the canonical leaf."""
-    return encode({each.model: [[*each.readers], each.keep_days] for each in models})
+    return encode({model.model: [[*model.readers], model.keep_days] for model in models})
 
 
 def load_private_models(state: StateView, member: str) -> Mapping[str, PrivateModel]:
@@ -88,7 +88,7 @@ def default_among(
     if own is not None or not models or not model.startswith(CHECKED_PREFIX):
         return own
     compiled = find_model(state, model)
-    return next((models[it] for it in sorted(models) if compiled and compiled.is_a(it)), None)
+    return next((models[name] for name in sorted(models) if compiled and compiled.is_a(name)), None)
 
 
 def find_default(state: StateView, owner: str, model: str) -> PrivateModel | None:
@@ -117,4 +117,4 @@ def first_private(
         return series[0]
     if not tallies.private_count(state, twin.twin_id):
         return ""
-    return next((each for each in series if tallies.private_mark(state, twin.twin_id, each)), "")
+    return next((name for name in series if tallies.private_mark(state, twin.twin_id, name)), "")

@@ -53,7 +53,12 @@ def legs_left(series: PrivateSeries, every: Iterable[PrivateSeries]) -> int | No
     """Returns how many more custodians are sure to get a leg; None if the readers name none."""
     if series.current is None or not series.current.named:
         return None
-    collections = {it.collection for each in every for it in each.bindings if not it.sold}
+    collections = {
+        binding.collection
+        for private_series in every
+        for binding in private_series.bindings
+        if not binding.sold
+    }
     return max(min(BINDINGS_MAX - len(series.bindings), _COLLECTIONS_MAX - len(collections)), 0)
 
 
@@ -71,7 +76,8 @@ def legs_of(
     """
     if not any(map(is_custodian, new.readers)):
         return [new]
-    record, rest = custody.find_custody(state, twin.twin_id), replace(new, named=new.readers)
+    record = custody.find_custody(state, twin.twin_id)
+    rest = replace(new, named=new.readers)
     last, custodian = (0, twin.owner) if record is None else (record.entries, record.custodian)
     later = list[SeriesBinding]()
     for number in range(last, 0, -1):
@@ -141,9 +147,13 @@ class _Cutting:
         entry: CustodyEntry,
         context: Context,
     ) -> None:
-        self._state, self._twin_id, self._entry, self._context = state, twin_id, entry, context
+        self._state = state
+        self._twin_id = twin_id
+        self._entry = entry
+        self._context = context
         self._size_max = private.sold_size + _BYTES_MAX
-        self.listed, self.sold = [*private.collections], set[str]()
+        self.listed = [*private.collections]
+        self.sold = set[str]()
 
     def cut(self, series: PrivateSeries) -> None:
         """Cuts each binding that would give the giver a sample from after the hand-over."""
@@ -175,7 +185,8 @@ class _Cutting:
         self, it: SeriesBinding, receiver: MemberName
     ) -> tuple[SeriesBinding, list[SeriesBinding]]:
         """Returns what becomes of a binding, and those that take its samples from now on."""
-        height, cut_us = self._context.height, max(it.from_us, self._entry.since_us)
+        height = self._context.height
+        cut_us = max(it.from_us, self._entry.since_us)
         tail = _leg(replace(it, from_us=cut_us, begun=height, handed_us=0), receiver)
         if not it.ended:
             return replace(it, to_us=cut_us, ended=height, handed_us=self._context.time_us), [tail]

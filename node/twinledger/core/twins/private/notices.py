@@ -61,7 +61,8 @@ def unreported(
     if not unseen:
         return None
     key = UNSEEN + f"{twin.twin_id}/{version.partition('@')[0]}".encode()
-    digest, raw = hashlib.sha256(encode([version, *unseen])).digest(), state.get(key)
+    digest = hashlib.sha256(encode([version, *unseen])).digest()
+    raw = state.get(key)
     if raw is not None and decode_unseen(raw) == digest:
         return None
     return Unseen(key, digest, f"{unseen[0][1]} of {unseen[0][0]}")

@@ -22,11 +22,11 @@ class Retention:
 def retentions_of(bindings: Iterable[SeriesBinding]) -> tuple[Retention, ...]:
     """Returns the retentions of the periods that are not erased, oldest first."""
     retentions: list[Retention] = []
-    for each in sorted(bindings, key=lambda it: it.from_us):
-        if each.erased or each.reach_us <= each.from_us:
+    for binding in sorted(bindings, key=lambda series_binding: series_binding.from_us):
+        if binding.erased or binding.reach_us <= binding.from_us:
             continue
-        if not retentions or retentions[-1].keep_days != each.keep_days:
-            retentions.append(Retention(each.from_us, each.keep_days))
+        if not retentions or retentions[-1].keep_days != binding.keep_days:
+            retentions.append(Retention(binding.from_us, binding.keep_days))
     return tuple(retentions)
 
 
@@ -34,11 +34,12 @@ def retention_text(retentions: Sequence[Retention], time_text: Callable[[int], s
     """Returns words such as "for 30 days; for ever before TIME". They are empty if none expires."""
     if not any(each.keep_days for each in retentions):
         return ""
-    parts, limit = [], ""
-    for each in reversed(retentions):
-        days = f"{each.keep_days:,} {'day' if each.keep_days == 1 else 'days'}"
-        parts.append(f"for {days if each.keep_days else 'ever'}{limit}")
-        limit = f" before {time_text(each.from_us)}"
+    parts = []
+    limit = ""
+    for retention in reversed(retentions):
+        days = f"{retention.keep_days:,} {'day' if retention.keep_days == 1 else 'days'}"
+        parts.append(f"for {days if retention.keep_days else 'ever'}{limit}")
+        limit = f" before {time_text(retention.from_us)}"
     return "; ".join(parts)
 
 

@@ -43,7 +43,8 @@ class FormerTerms(NamedTuple):
 
     def encode(self) -> bytes:
         """Returns the canonical leaf."""
-        terms, custody = self[:5], self.custody
+        terms = self[:5]
+        custody = self.custody
         return _CUSTODY_FORM.encode(custody, *terms) if custody else _FORM.encode(*terms)
 
     @classmethod
@@ -104,7 +105,7 @@ def terms_before(
     state: StateView, twin_id: TwinId, binding: SeriesBinding, height: int
 ) -> TwinTerms:
     """Returns the terms of a binding before a block from 1, given that state or any later one."""
-    return next(each for each in all_terms(state, twin_id, binding) if height in each.heights)
+    return next(terms for terms in all_terms(state, twin_id, binding) if height in terms.heights)
 
 
 def all_terms(state: StateView, twin_id: TwinId, binding: SeriesBinding) -> Iterator[TwinTerms]:
@@ -113,9 +114,11 @@ def all_terms(state: StateView, twin_id: TwinId, binding: SeriesBinding) -> Iter
     A sale freezes them, so that the seller's late samples count and the buyer adds none.
     """
     twin = TwinRecord.decode(twin_id, state.get(twin_key(twin_id)) or b"")
-    twin, private = replace(twin, owner=binding.owner), find_private_twin(state, twin_id)
+    twin = replace(twin, owner=binding.owner)
+    private = find_private_twin(state, twin_id)
     former: dict[bytes, bytes] = {}
-    changed, last = binding.sold or (private.changed if private else 0), INT_MAX
+    changed = binding.sold or (private.changed if private else 0)
+    last = INT_MAX
     fleet = fleet_changed(state, binding.owner)
     while last:
         if changed and changed in (last, binding.sold):

@@ -77,7 +77,8 @@ def store_families(state: StateDraft, member: str, families: Mapping[str, str]) 
 
 def family_versions(state: StateView, owner: str, model_id: str) -> tuple[list[str], int]:
     """Returns the rules with subtypes that an owner accepted for a model, and the work of that."""
-    families, versions = load_families(state, owner), []
+    families = load_families(state, owner)
+    versions = []
     work = _FAMILIES_WORK + _FAMILY_RULE_WORK * len(families)
     model = find_model(state, model_id) if families else None
     for name, base in families.items():
@@ -96,7 +97,7 @@ def terms_key(name: str) -> bytes:
 def decode_terms(raw: bytes) -> Terms:
     """Reads the record in the state, or raises DATA_DAMAGED."""
     follows, parties = split_leaf(_TERMS, raw)
-    return Terms(follows, tuple([str(each) for each in parties]))
+    return Terms(follows, tuple([str(party) for party in parties]))
 
 
 def find_terms(state: StateView, name: str) -> Terms | None:
@@ -132,7 +133,7 @@ class Followed:
     def decode(raw: bytes) -> Followed:
         """Reads the record in the state, or raises DATA_DAMAGED."""
         owner, rules, _, transferred = split_leaf(_FOLLOWED, raw)
-        return Followed(owner, tuple([str(each) for each in rules]), transferred)
+        return Followed(owner, tuple([str(rule) for rule in rules]), transferred)
 
 
 def followed_key(twin_id: str) -> bytes:
@@ -177,7 +178,8 @@ def store_followed(
     if versions:
         ordered: list[CanonicalValue] = [*sorted(versions, key=records.split_version_name)]
         earlier = 0 if previous is None else Followed.decode(previous).transferred
-        salt, height = chained_salt(context, key, previous), context.height
+        salt = chained_salt(context, key, previous)
+        height = context.height
         raw = _FOLLOWED.encode(twin.owner, ordered, salt, height if is_transfer else earlier)
         state.put(key, raw)
         count_followed(state, raw, 1)
@@ -213,7 +215,7 @@ def has_ended(state: StateView, name: str, is_member: Callable[[MemberName], boo
     terms = find_terms(state, name)
     if terms is None or not terms.parties:
         return False
-    return not any(is_member(MemberName(each)) for each in terms.parties)
+    return not any(is_member(MemberName(party)) for party in terms.parties)
 
 
 def is_in_force(state: StateView, name: str) -> bool:
@@ -226,7 +228,9 @@ def binding_rules(state: StateView, twin: TwinRecord) -> list[str]:
     if is_removed(state, twin.owner):
         return []
     followed = [each for each in load_followed(state, twin.twin_id) if is_in_force(state, each)]
-    accepted = [each for each in accepted_versions(state, twin) if is_in_force(state, each)]
+    accepted = [
+        version for version in accepted_versions(state, twin) if is_in_force(state, version)
+    ]
     return with_followed(accepted, followed)
 
 
@@ -257,10 +261,12 @@ def carry_over(
         LedgerError: PARTY_MISSING if a transfer would end a rule that needs its parties for that,
             or TOO_MANY_ACCEPTED.
     """
-    rules, followed = _with_terms(state, twin, context.budget), load_followed(state, twin.twin_id)
+    rules = _with_terms(state, twin, context.budget)
+    followed = load_followed(state, twin.twin_id)
     if not rules and not followed:
         return []
-    accepted, kept = accepted_versions(state, after, context.budget), []
+    accepted = accepted_versions(state, after, context.budget)
+    kept = []
     for name, terms in rules.items():
         if goes_along(terms, after.owner != twin.owner, name in followed, name in accepted):
             kept.append(name)
@@ -298,11 +304,11 @@ def require_signed(
     state: StateView, terms: Terms | None, authors: Iterable[IdentityRecord], action: str
 ) -> None:
     """Does the same for the authors of an earlier operation."""
-    signed = {each.member for each in authors if each.role in VOTERS}
+    signed = {author.member for author in authors if author.role in VOTERS}
     parties = () if terms is None else terms.parties
-    if missing := [each for each in _members(state, parties) if each not in signed]:
+    if missing := [member for member in _members(state, parties) if member not in signed]:
         raise LedgerError(Code.PARTY_MISSING, f"{action}, which needs {' and '.join(missing)}")
 
 
 def _members(state: StateView, names: Iterable[str]) -> list[str]:
-    return [each for each in names if not is_removed(state, MemberName(each))]
+    return [name for name in names if not is_removed(state, MemberName(name))]

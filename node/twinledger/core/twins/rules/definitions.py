@@ -380,7 +380,8 @@ def overlap(path: str, other: str) -> bool:
 def definition_from_canonical(scope: str, fields: Any) -> Definition:
     """Reads what `Definition.to_canonical` returned, or raises DATA_DAMAGED."""
     try:
-        expression, second = node_from_canonical(fields["expression"]), None
+        expression = node_from_canonical(fields["expression"])
+        second = None
         actions = tuple([_action_from_canonical(item) for item in fields["actions"]])
         if more := fields.get("second"):
             terms = Terms(more["follows"], tuple(more["parties"]))
@@ -394,7 +395,9 @@ def definition_from_canonical(scope: str, fields: Any) -> Definition:
                 tuple(more.get("protects", ())),
                 more.get("writes_without_grant", False),
             )
-        name, kind, dead_time_us = fields["name"], RuleKind(fields["kind"]), fields["dead_time_us"]
+        name = fields["name"]
+        kind = RuleKind(fields["kind"])
+        dead_time_us = fields["dead_time_us"]
         path: str = fields["path"]
         return Definition(name, scope, kind, expression, path, dead_time_us, actions, second)
     except LookupError, TypeError, ValueError, AttributeError, LedgerError:

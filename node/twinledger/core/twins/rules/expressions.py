@@ -105,10 +105,12 @@ class Node:
     __slots__ = ("_paths", "arguments", "case", "content", "name", "operand", "steps")
 
     def __init__(self, name: str, content: Any, arguments: list[Node], operand: object) -> None:
-        case, steps = _CASES.get(name, APPLY), 1
+        case = _CASES.get(name, APPLY)
+        steps = 1
         if name in ("timestamp", "duration") and _is_text(arguments[0]):
             apply: Any = operand
-            case, operand = CONSTANT, apply(arguments[0].content)
+            case = CONSTANT
+            operand = apply(arguments[0].content)
         elif name in FUNCTIONS:
             steps = FUNCTIONS[name].steps
         self.name: Final = name

@@ -75,11 +75,13 @@ def _function(
     steps: int = 1,
 ) -> Function:
     """Returns a row. The form is ``name``, ``name()`` or ``.name()``; ``...`` makes it variadic."""
-    variadic, form = form.endswith(" ..."), form.removesuffix(" ...")
+    variadic = form.endswith(" ...")
+    form = form.removesuffix(" ...")
     style = Style.FUNCTION if form.endswith("()") else Style.OPERATOR
     if style is Style.FUNCTION and form.startswith("."):
-        style, form = Style.METHOD, form[1:]
-    sides = [each.split(">") for each in signatures.split(",")]
+        style = Style.METHOD
+        form = form[1:]
+    sides = [part.split(">") for part in signatures.split(",")]
     parsed = tuple(Signature(tuple(left.split()), right.strip()) for left, right in sides)
     text, result = example.split(" gives ")
     name = form.removesuffix("()")

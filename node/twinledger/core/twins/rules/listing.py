@@ -20,12 +20,12 @@ def listed_versions(head: RuleHead, accepted: Mapping[str, int], wanted: int) ->
     """Returns the newest version, the binding ones, and `wanted` if it exists; descending."""
     binding = [each for each in accepted.values() if each > head.withdrawn]
     numbers = {head.latest, wanted, *binding}
-    return sorted((each for each in numbers if 1 <= each <= head.latest), reverse=True)
+    return sorted((number for number in numbers if 1 <= number <= head.latest), reverse=True)
 
 
 def changing_keys(rule: str, members: Iterable[str]) -> list[bytes]:
     """Returns the keys of a rule's own record and of the acceptances that members could have."""
-    return [records.rule_key(rule), *(records.acceptance_key(rule, each) for each in members)]
+    return [records.rule_key(rule), *(records.acceptance_key(rule, member) for member in members)]
 
 
 def version_keys(get: Lookup, rule: str, members: Sequence[str], wanted: int) -> list[bytes]:
@@ -34,4 +34,4 @@ def version_keys(get: Lookup, rule: str, members: Sequence[str], wanted: int) ->
     if raw is None:
         return []
     numbers = listed_versions(RuleHead.decode(raw), accepted_versions(get, rule, members), wanted)
-    return [records.version_key(records.version_name(rule, each)) for each in numbers]
+    return [records.version_key(records.version_name(rule, number)) for number in numbers]

@@ -48,25 +48,25 @@ def corrections_to_judge(condition: Node, keys: list[str], details: list[Detail]
     if len(keys) != 1:
         return []
     key = keys[0]
-    own = [each for each in details if each.name == key and each.kind in CAUSES]
-    looks_back = any(each.startswith(BEFORE) and _is_in(key, each) for each in condition.paths)
-    is_sure = looks_back and all(each.is_correction for each in own)
+    own = [detail for detail in details if detail.name == key and detail.kind in CAUSES]
+    looks_back = any(path.startswith(BEFORE) and _is_in(key, path) for path in condition.paths)
+    is_sure = looks_back and all(detail.is_correction for detail in own)
     return own if is_sure and not _is_coupled(condition, key) else []
 
 
 def other_paths(condition: Node, key: str) -> tuple[str, ...]:
     """Returns the paths that a condition reads outside a series, ascending."""
-    paths = {each.removeprefix(BEFORE) for each in condition.paths if not _is_in(key, each)}
+    paths = {path.removeprefix(BEFORE) for path in condition.paths if not _is_in(key, path)}
     return tuple(sorted(paths))
 
 
 def _is_coupled(part: Node, key: str) -> bool:
     """Returns whether a part of the `&&` reads another series too, whose past is not known."""
     if part.case == AND:
-        return any(_is_coupled(each, key) for each in part.arguments)
-    paths = [path_in_twin(it) for it in other_paths(part, key)]
-    reads_other = any(each.startswith("telemetry/") for each in paths)
-    return reads_other and any(_is_in(key, each) for each in part.paths)
+        return any(_is_coupled(argument, key) for argument in part.arguments)
+    paths = [path_in_twin(path) for path in other_paths(part, key)]
+    reads_other = any(path.startswith("telemetry/") for path in paths)
+    return reads_other and any(_is_in(key, path) for path in part.paths)
 
 
 def _is_in(key: str, path: str) -> bool:
@@ -117,7 +117,7 @@ class Mend:
         raw = state.get(series_key(twin.twin_id, self._series))
         self._span: Final = None if raw is None else SeriesSpan.decode(raw)
         latest_us = NO_TIME if self._span is None else self._span.latest_us
-        self.of_latest: Final = [it for it in details if it.changed_us[-1] >= latest_us]
+        self.of_latest: Final = [detail for detail in details if detail.changed_us[-1] >= latest_us]
 
     def judge(self, requirement: Requirement, time_us: int) -> tuple[int | None, str]:
         """Returns None to excuse a violation at a time; else its time, and words for the refusal.
@@ -150,7 +150,8 @@ class Mend:
 
     def _steps(self, detail: Detail, span: SeriesSpan) -> list[tuple[Sample, Sample]]:
         """Returns the pairs of neighbours at or around a changed time, and a new last pair."""
-        times_us, is_last = detail.changed_us, detail in self.of_latest
+        times_us = detail.changed_us
+        is_last = detail in self.of_latest
         hour = earlier = self._key(times_us[0], -1)
         samples = self._own_outline(hour, detail)
         while len(samples) < (_LAST_STEP if is_last else 1) or samples[0][0] >= times_us[0]:
@@ -173,7 +174,7 @@ class Mend:
         taken = detail.recounts[0]
         recounts = [taken] if taken.is_outlined else self._stored(hour, detail)
         # Another recount's outline lacks the samples around these changes.
-        same = [each for each in recounts if each.changes == taken.changes]
+        same = [recount for recount in recounts if recount.changes == taken.changes]
         return self._outline(hour, same, may_renew=not taken.is_outlined)
 
     def _beside(
@@ -191,18 +192,22 @@ class Mend:
 
     def _stored(self, hour: TotalsKey, detail: Detail) -> list[Recount]:
         self._budget.charge(_LOOKUP_WORK * (len(detail.authors) + len(self._details)))
-        stored = [self._state.get(recount_key(hour, each.identity)) for each in detail.authors]
+        stored = [self._state.get(recount_key(hour, author.identity)) for author in detail.authors]
         return [Recount.decode(raw) for raw in stored if raw]
 
     def _outline(self, hour: TotalsKey, recounts: list[Recount], may_renew: bool) -> list[Sample]:
         self._budget.charge(_LOOKUP_WORK)
         totals = find_totals(self._state, hour)
-        for each in recounts:
-            if each.is_outlined and totals is not None and each.totals.digest == totals.digest:
-                if not each.outline:
+        for recount in recounts:
+            if (
+                recount.is_outlined
+                and totals is not None
+                and recount.totals.digest == totals.digest
+            ):
+                if not recount.outline:
                     raise _UnknownSamplesError
-                self._budget.charge(len(each.outline) // _OUTLINE_BYTES_PER_WORK)
-                return each.outlined_samples()
+                self._budget.charge(len(recount.outline) // _OUTLINE_BYTES_PER_WORK)
+                return recount.outlined_samples()
         if may_renew:
             start = hour_text(hour.period.from_us)
             detail = f"a rule needs a new recount of {self._series} in the hour from {start}"
@@ -219,15 +224,18 @@ class Mend:
         new: Any = decode_leaf(span.value)
         if {type(old), type(new)} - {int, float} or old == new:
             return False
-        months, time_us = list[Any](), span.earliest_us
+        months = list[Any]()
+        time_us = span.earliest_us
         while time_us <= span.latest_us:
             self._budget.charge(_MONTH_WORK)
             month = self._key(time_us, 0)
-            totals, time_us = find_totals(self._state, month), month.period.to_us
+            totals = find_totals(self._state, month)
+            time_us = month.period.to_us
             months += [totals] if totals is not None and totals.samples else []
         if any(each.numbers < each.samples for each in months):
             return False  # the rule may let it begin anew after a dropout
-        least, greatest = min(it.min for it in months), max(it.max for it in months)
+        least = min(it.min for it in months)
+        greatest = max(it.max for it in months)
         near, far = (greatest, least) if new > old else (least, greatest)
         if not (new < far <= old or old <= far < new):
             return False

@@ -33,7 +33,9 @@ class Arrivals:
 
     def __init__(self, batches: list[Detail], latest_us: int, final_us: int) -> None:
         """Takes the batches in their order. `final_us` is the series' latest time afterwards."""
-        fresh, late, is_corrected = _NO_SAMPLES, _NO_SAMPLES, False
+        fresh = _NO_SAMPLES
+        late = _NO_SAMPLES
+        is_corrected = False
         for batch in batches:
             times_us, values = batch.times_us, batch.values
             if batch.is_correction:
@@ -106,7 +108,9 @@ class _Column:
         self.has_moved = False
 
     def begin(self, samples: _Samples, value: object, previous: object) -> None:
-        self.samples, self.position, self.has_moved = samples, 0, False
+        self.samples = samples
+        self.position = 0
+        self.has_moved = False
         self.value, self.previous = value, previous
 
     def take(self) -> None:
@@ -183,7 +187,10 @@ class Moments:
     @property
     def latest_us(self) -> int:
         """The time of the latest earlier sample of the condition's series that got samples."""
-        return max([it.arrivals.latest_us for it in self._columns if it.is_active], default=NO_TIME)
+        return max(
+            [column.arrivals.latest_us for column in self._columns if column.is_active],
+            default=NO_TIME,
+        )
 
     @property
     def is_corrected(self) -> bool:
@@ -237,7 +244,7 @@ class Moments:
     @property
     def active_keys(self) -> list[str]:
         """The series of the condition that got samples or were corrected, ascending."""
-        return sorted([each.key for each in self._columns if each.is_active])
+        return sorted([column.key for column in self._columns if column.is_active])
 
     def advance(self) -> None:
         """Goes to the pass's next moment. Samples of one series with one time have one each."""

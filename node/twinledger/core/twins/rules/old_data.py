@@ -57,7 +57,7 @@ def of_moment(age_us: int) -> Age:
 def payment(age: Age, debt: Debt, rule: Definition) -> Age | None:
     """Returns the age of a firing that pays a debt; None if it is too old to pay any."""
     paid = Age(age.age_us, age.is_superseded, debt)
-    return paid if any(acts(paid, each) for each in rule.actions) else None
+    return paid if any(acts(paid, action) for action in rule.actions) else None
 
 
 def sends(age: Age, within_us: int) -> bool:
@@ -83,15 +83,17 @@ def acts(age: Age, action: Action) -> bool:
 
 def unsent(age: Age, rule: Definition) -> list[str]:
     """Returns the names of the commands whose time has passed."""
-    commands = [each for each in rule.actions if each.kind is ActionKind.SEND]
-    return [each.name for each in commands if each.timeout_us <= age.age_us]
+    commands = [action for action in rule.actions if action.kind is ActionKind.SEND]
+    return [command.name for command in commands if command.timeout_us <= age.age_us]
 
 
 def unset(age: Age, rule: Definition) -> list[str]:
     """Returns the paths of the desired values that would be set over newer readings."""
-    actions = [each for each in rule.actions if each.kind is ActionKind.SET and age.is_superseded]
+    actions = [
+        action for action in rule.actions if action.kind is ActionKind.SET and age.is_superseded
+    ]
     paths = [rule.path] if age.is_superseded else []
-    paths += [path for each in actions for path, _ in each.assignments]
+    paths += [path for action in actions for path, _ in action.assignments]
     return [each for each in paths if each.startswith(_DESIRED)]
 
 
@@ -108,7 +110,7 @@ def minds_age(rule: Definition, protocol: int) -> bool:
         rule.second is not None and len(rule.second.silent) > 0
     ):
         return False
-    return rule.path.startswith(_DESIRED) or any(commands(each) for each in rule.actions)
+    return rule.path.startswith(_DESIRED) or any(commands(action) for action in rule.actions)
 
 
 def lesser(one: Debt, other: Debt) -> Debt:

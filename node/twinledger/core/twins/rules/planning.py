@@ -152,19 +152,19 @@ def timely_operations(
 ) -> list[Operation]:
     """Returns those planned operations that a firing of an age keeps. It shortens updates."""
     kept = []
-    for each in operations:
+    for operation in operations:
         is_kept = age.debt is None
-        if each.HasField("send_command"):
-            is_kept = old_data.sends(age, each.send_command.deadline_us - cause.block_time_us)
-        elif each.HasField("update_twin"):
-            changes = each.update_twin.changes
+        if operation.HasField("send_command"):
+            is_kept = old_data.sends(age, operation.send_command.deadline_us - cause.block_time_us)
+        elif operation.HasField("update_twin"):
+            changes = operation.update_twin.changes
             for at in reversed(range(len(changes))):
                 is_desired = changes[at].section == operation_pb2.SECTION_DESIRED
                 if not old_data.sets(age, "desired/" if is_desired else "reported/"):
                     del changes[at]
             is_kept = len(changes) > 0
         if is_kept:
-            kept.append(each)
+            kept.append(operation)
     return kept
 
 

@@ -75,7 +75,9 @@ def print_rule(definition: RuleDefinition, *, with_edition: bool = True) -> str:
         lines.append("edition 2")
         lines += ["follows the twin"] * second.follows
         if second.parties:
-            parties = [it if is_name(it) else legible_quote(it) for it in second.parties]
+            parties = [
+                party if is_name(party) else legible_quote(party) for party in second.parties
+            ]
             lines.append(f"ends only with {', '.join(parties)}")
         if second.protects or second.parties:
             lines.append(f"protects {print_protected(second.protects)}")
@@ -97,13 +99,14 @@ def print_rule(definition: RuleDefinition, *, with_edition: bool = True) -> str:
 
 def print_protected(words: Sequence[str]) -> str:
     """Returns the words after `protects`."""
-    unknown = [legible_quote(each) for each in words if each not in PROTECTABLE]
+    unknown = [legible_quote(word) for word in words if word not in PROTECTABLE]
     return ", ".join([*[each for each in PROTECTABLE if each in words], *unknown]) or NOTHING
 
 
 def print_condition(when: When) -> str:
     """Returns the condition of a `when` with its silences and its duration, on one line."""
-    parts, condition = [f"silent({_twin_path(each)})" for each in when.silent], when.condition
+    parts = [f"silent({_twin_path(each)})" for each in when.silent]
+    condition = when.condition
     if not parts:
         parts.append(print_expression(condition))
     elif not condition.literal.bool_value:
@@ -151,7 +154,8 @@ def print_relationship(name: str) -> str:
 
 def print_duration(span_us: int) -> str:
     """Returns a duration exactly, like ``1d12h``."""
-    rest, parts = abs(span_us), []
+    rest = abs(span_us)
+    parts = []
     for unit, unit_us in UNITS_US.items():
         count, rest = divmod(rest, unit_us)
         if count:
@@ -198,7 +202,8 @@ def _name(name: str) -> str:
 
 def _operand(message: Expression, binding_min: int, depth: int) -> str:
     """Returns a node, in parentheses if it binds less tightly than its position needs."""
-    kind, binding = message.WhichOneof("kind"), _MEMBER
+    kind = message.WhichOneof("kind")
+    binding = _MEMBER
     if kind == "call" and depth < _DEPTH_MAX:
         text, binding = _operator(message, depth + 1) or (_call(message, depth + 1), _MEMBER)
     elif kind == "literal":
@@ -224,13 +229,13 @@ def _operator(message: Expression, depth: int) -> tuple[str, int] | None:
             # Arithmetic groups from the left. Readers disagree about the rest, and about && in ||.
             right = max(binding + 1, _RELATION)
             texts = [_operand(operands[0], binding if binding >= _SUM else right, depth)]
-            texts += [_operand(each, right, depth) for each in operands[1:]]
+            texts += [_operand(operand, right, depth) for operand in operands[1:]]
             return f" {name} ".join(texts), binding
     if name in ("!", "neg") and len(operands) == 1:
         # -5 is a literal, so the negation of 5 is -(5).
         return ("!" if name == "!" else "-") + _operand(operands[0], _MEMBER, depth), _PREFIX
     if name == "?:" and len(operands) == _PAIR + 1:
-        condition, then = (_operand(each, _OR, depth) for each in operands[:_PAIR])
+        condition, then = (_operand(operand, _OR, depth) for operand in operands[:_PAIR])
         return f"{condition} ? {then} : {_operand(operands[2], _CONDITIONAL, depth)}", _CONDITIONAL
     return None
 
@@ -240,7 +245,7 @@ def _call(message: Expression, depth: int) -> str:
     is_method = name in FUNCTIONS and FUNCTIONS[name].style is Style.METHOD
     if arguments and (is_method or name in (".", "[]")):
         return _member(message, depth)
-    texts = [_operand(each, _CONDITIONAL, depth) for each in arguments]
+    texts = [_operand(argument, _CONDITIONAL, depth) for argument in arguments]
     if name == "list":
         return f"[{', '.join(texts)}]"
     if name == "map" and len(texts) % _PAIR == 0:
@@ -260,7 +265,7 @@ def _member(message: Expression, depth: int) -> str:
         # Without parentheses the field would become a part of the path that is read.
         target = f"({target})" if first.HasField("read") else target
         return f"{target}.{_name(others[0].literal.string_value)}"
-    rest = ", ".join([_operand(each, _CONDITIONAL, depth) for each in others])
+    rest = ", ".join([_operand(other, _CONDITIONAL, depth) for other in others])
     return f"{target}[{rest}]" if name == "[]" else f"{target}.{name}({rest})"
 
 

@@ -116,7 +116,7 @@ def require_granted(state: StateView, versions: Iterable[str], grants_writes: bo
     Raises:
         LedgerError: WRITES_NOT_GRANTED or INVALID_RULE.
     """
-    writers = [it for it in versions if _record(state, it).endswith(_WRITES)]
+    writers = [version for version in versions if _record(state, version).endswith(_WRITES)]
     if writers and not grants_writes:
         raise LedgerError(Code.WRITES_NOT_GRANTED, writers[0])
     if grants_writes and not writers:
@@ -139,8 +139,8 @@ def hinders_grant(sign_off: SignOff, path: str) -> bool:
 def is_granted(contract: Contract, access: Access, path: str) -> bool:
     """Returns whether a version may write a property of a bound twin, whatever its policy."""
     return path in contract.granted and not any(
-        hinders_grant(each, path) and in_force(each, access.time_us)
-        for each in access.policy.sign_offs
+        hinders_grant(sign_off, path) and in_force(sign_off, access.time_us)
+        for sign_off in access.policy.sign_offs
     )
 
 
@@ -170,68 +170,70 @@ class Protection:
 
     def granted(self, author: str, access: Access, paths: Sequence[str]) -> frozenset[str]:
         """Returns those of some properties that an author writes without a grant."""
-        own = [each for each in self.contracts if each.version == author]
-        return frozenset([path for it in own for path in paths if is_granted(it, access, path)])
+        own = [contract for contract in self.contracts if contract.version == author]
+        return frozenset(
+            [path for contract in own for path in paths if is_granted(contract, access, path)]
+        )
 
     def to_change(self, path: str, author: str, *, deletes: bool = False) -> Iterator[Objection]:
         """To setting, incrementing or deleting a property, or to making it private."""
-        for each in self._others(author):
-            written = [it for it in (*each.results, *each.granted) if it != path]
-            if setting := _first_near(path, each.settings):
-                yield self._objection(each, setting, "changes it")
-            elif path in each.results and self._has_set(each, path):
-                yield self._objection(each, path, "changes what the rule has set")
+        for other in self._others(author):
+            written = [it for it in (*other.results, *other.granted) if it != path]
+            if setting := _first_near(path, other.settings):
+                yield self._objection(other, setting, "changes it")
+            elif path in other.results and self._has_set(other, path):
+                yield self._objection(other, path, "changes what the rule has set")
             elif not deletes and (blocked := _first_near(path, written)):
-                yield self._objection(each, blocked, f"puts {path} in its way")
+                yield self._objection(other, blocked, f"puts {path} in its way")
 
     def to_hide(self, path: str) -> Iterator[Objection]:
         """To a private value, which no rule can read or replace."""
-        for each in self._others(""):
-            if hidden := _first_near(path, (*each.settings, *each.results, *each.granted)):
-                yield self._objection(each, hidden, "makes it private")
+        for other in self._others(""):
+            if hidden := _first_near(path, (*other.settings, *other.results, *other.granted)):
+                yield self._objection(other, hidden, "makes it private")
 
     def to_rewrite(self, path: str, change: str) -> Iterator[Objection]:
         """To correcting a series."""
-        for each in self._others(""):
-            if _first_near(path, each.readings):
-                yield self._objection(each, path, change)
+        for other in self._others(""):
+            if _first_near(path, other.readings):
+                yield self._objection(other, path, change)
 
     def to_erase(self, path: str) -> Iterator[Objection]:
         """To erasing a private series."""
-        for each in self._others(""):
-            if _first_near(path, each.lasting):
-                yield self._objection(each, path, "erases it")
+        for other in self._others(""):
+            if _first_near(path, other.lasting):
+                yield self._objection(other, path, "erases it")
 
     def to_backfill(self, path: str, authors: Iterable[IdentityRecord]) -> Iterator[Objection]:
         """To samples that are not newer than a series' latest, and so can cut an episode short.
 
         A party's device is exempt. Or any writer could lock a logger out with one recent sample.
         """
-        devices = {each.member for each in authors if each.role is Role.DEVICE}
-        for each in self.to_rewrite(path, "adds a sample that is not after its latest"):
-            if devices.isdisjoint(each.contract.terms.parties):
-                yield each
+        devices = {author.member for author in authors if author.role is Role.DEVICE}
+        for objection in self.to_rewrite(path, "adds a sample that is not after its latest"):
+            if devices.isdisjoint(objection.contract.terms.parties):
+                yield objection
 
     def to_close(self, name: str) -> Iterator[Objection]:
         """To closing an alarm."""
-        for each in self.contracts:
-            if name in each.alarms:
-                yield self._objection(each, f"the alarm {name}", "closes it")
+        for contract in self.contracts:
+            if name in contract.alarms:
+                yield self._objection(contract, f"the alarm {name}", "closes it")
 
     def to_migrate(self) -> Iterator[Objection]:
         """To another model, which can drop a property or change its unit without touching it."""
-        for each in self.contracts:
-            if each.readings or each.settings or each.results or each.granted:
-                yield self._objection(each, "values", "changes their model")
+        for contract in self.contracts:
+            if contract.readings or contract.settings or contract.results or contract.granted:
+                yield self._objection(contract, "values", "changes their model")
 
     def to_sign_off(self, sign_off: SignOff) -> Iterator[Objection]:
         """To a sign-off that would stop a write without a grant."""
-        for each in self._others(""):
-            if path := next((it for it in each.granted if hinders_grant(sign_off, it)), ""):
-                yield self._objection(each, path, "stops the rule from writing it")
+        for other in self._others(""):
+            if path := next((it for it in other.granted if hinders_grant(sign_off, it)), ""):
+                yield self._objection(other, path, "stops the rule from writing it")
 
     def _others(self, author: str) -> list[Contract]:
-        return [each for each in self.contracts if each.version != author]
+        return [contract for contract in self.contracts if contract.version != author]
 
     def _has_set(self, contract: Contract, path: str) -> bool:
         raw = self._state.get(f"property/{self._twin_id}/{path}".encode())

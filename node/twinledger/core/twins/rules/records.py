@@ -90,9 +90,9 @@ class VersionRecord:
 
 
 def _member_names(members: list[object]) -> tuple[str, ...]:
-    if any(type(each) is not str for each in members):
+    if any(type(member) is not str for member in members):
         raise LedgerError(Code.DATA_DAMAGED, "the members to which a rule is offered")
-    return tuple(str(each) for each in members)
+    return tuple(str(member) for member in members)
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,8 +166,10 @@ def acceptance_position(state: StateView, rule: str, member: str) -> int:
 
 def encode_version(definition: Definition, offered_to: list[str], origin: bytes) -> bytes:
     """Returns the record of a version. `origin` is encoded."""
-    creates, scope = encode(definition.creates), encode(definition.scope)
-    members, tree = encode([*offered_to]), encode(definition.to_canonical())
+    creates = encode(definition.creates)
+    scope = encode(definition.scope)
+    members = encode([*offered_to])
+    tree = encode(definition.to_canonical())
     return _VERSION.join(creates, members, origin, scope, tree)
 
 
@@ -203,9 +205,9 @@ def encode_acceptance(version: int, scope: str, origin: bytes) -> bytes:
 def decode_binding(raw: bytes) -> list[str]:
     """Returns the names of the accepted versions in a record, or raises DATA_DAMAGED."""
     versions = decode_leaf(raw)
-    if not isinstance(versions, list) or any(type(each) is not str for each in versions):
+    if not isinstance(versions, list) or any(type(version) is not str for version in versions):
         raise LedgerError(Code.DATA_DAMAGED, "the record of accepted rules")
-    return [str(each) for each in versions]
+    return [str(version) for version in versions]
 
 
 def load_binding(state: StateView, member: str, scope: str) -> list[str]:

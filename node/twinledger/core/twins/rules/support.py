@@ -170,7 +170,8 @@ class _Search:
         self._seen: Final[set[tuple[str, _Role]]] = set()
 
     def run(self, rule: Definition) -> None:
-        is_when, node = rule.kind is RuleKind.WHEN, rule.expression
+        is_when = rule.kind is RuleKind.WHEN
+        node = rule.expression
         self._parts.append(_Part(node, is_when or self._truth(node, ""), "", _Role()))
         while self._parts:
             self._visit(self._parts.pop())
@@ -182,7 +183,9 @@ class _Search:
         if truth is not None and node.name == "!":
             self._parts.append(_Part(node.arguments[0], not truth, prefix, role))
         elif truth is not None and node.case == (AND if truth else OR):
-            self._parts.extend([_Part(each, truth, prefix, joint) for each in node.arguments])
+            self._parts.extend(
+                [_Part(argument, truth, prefix, joint) for argument in node.arguments]
+            )
         elif truth is not None and node.case == (OR if truth else AND):
             for each in node.arguments:
                 if any(path.startswith(BEFORE) for path in each.paths):  # no step is true at rest
@@ -213,7 +216,8 @@ class _Search:
 
     def _follow(self, path: str, role: _Role, writer: Definition) -> bool:
         """Visits the expression for which a rule wrote a path, if that still bears it out."""
-        prefix, is_when = path.removesuffix(_own_path(path)), writer.kind is RuleKind.WHEN
+        prefix = path.removesuffix(_own_path(path))
+        is_when = writer.kind is RuleKind.WHEN
         if not self._can_follow(path, prefix, writer):
             return False
         truth = self._truth(writer.expression, prefix)
@@ -226,8 +230,11 @@ class _Search:
 
     def _can_follow(self, path: str, prefix: str, writer: Definition) -> bool:
         """Returns whether the readings for which a rule wrote a path are known and may be read."""
-        own, expression = _own_path(path), writer.expression
-        foreign = [it for each in writer.actions if each.relationship for it, _ in each.assignments]
+        own = _own_path(path)
+        expression = writer.expression
+        foreign = [
+            it for action in writer.actions if action.relationship for it, _ in action.assignments
+        ]
         return not (
             any(overlap(own, each) for each in foreign)
             or expression.reads_now
@@ -244,7 +251,7 @@ class _Search:
 
 
 def _paths(node: Node, prefix: str) -> list[str]:
-    return sorted({prefix + each.removeprefix(BEFORE) for each in node.paths})
+    return sorted({prefix + path.removeprefix(BEFORE) for path in node.paths})
 
 
 def _own_path(path: str) -> str:

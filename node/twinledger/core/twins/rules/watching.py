@@ -187,7 +187,9 @@ class Watcher:
 
     def _watch_end(self, moments: Moments) -> None:
         """Takes the one moment of a transaction that brings no sample."""
-        read, run, second = moments.read, self._run, self._second
+        read = moments.read
+        run = self._run
+        second = self._second
         truth = self._is_true(read)
         is_waiting = run is not None and run.acted_us == 0
         begins = truth and run is None and (self._is_known or not self._was_true())
@@ -268,7 +270,8 @@ class Watcher:
     def _hear(self, run: Run, own_us: int) -> None:
         """Takes a new sign of life. A recent one begins the silence anew, as in protocol 2."""
         if 0 <= self._now_us - own_us <= OLD_US:
-            run.until_us, run.acted_us = self._now_us + self._second.duration_us, 0
+            run.until_us = self._now_us + self._second.duration_us
+            run.acted_us = 0
         elif own_us < self._alive_us:  # it has replaced a newer value
             run.until_us = max(run.until_us, self._alive_us + self._second.duration_us)
 
@@ -283,7 +286,9 @@ class Watcher:
 
     def _ask_support(self, read: Read, is_past: bool) -> None:
         """Dates a run that has begun without a sample, or lets a reading bear an old one out."""
-        run, begins, self._is_undated = self._run, self._is_undated, False
+        run = self._run
+        begins = self._is_undated
+        self._is_undated = False
         if not (self._minds_age and self._truth):
             return
         if run is not None and run.acted_us == 0:
@@ -339,9 +344,13 @@ class Watcher:
 
     def _watch_late(self, moments: Moments) -> None:
         """Finds runs among late samples. None of them changes the present run."""
-        read, watch = moments.read, self._memory()
-        gap_us, recent_us = late_gap_us(self._second), moments.latest_us - HOUR_US
-        run, later, is_begun = watch.late, watch.late, False
+        read = moments.read
+        watch = self._memory()
+        gap_us = late_gap_us(self._second)
+        recent_us = moments.latest_us - HOUR_US
+        run = watch.late
+        later = watch.late
+        is_begun = False
         while moments.next_us != NO_TIME:
             time_us = min(moments.next_us, self._now_us)
             is_present = self._is_in_present_run(time_us, recent_us)
@@ -376,14 +385,16 @@ class Watcher:
 
     def _pay_late(self, run: Run, read: Read, time_us: int) -> None:
         """Lets a further sample of a late run send what the earlier ones were too old for."""
-        earlier, age = of_moment(run.acted_us - run.until_us), of_moment(self._now_us - time_us)
+        earlier = of_moment(run.acted_us - run.until_us)
+        age = of_moment(self._now_us - time_us)
         run.acted_us = time_us + min(earlier.age_us, age.age_us)
         debt = old_data.debt_of(earlier, self._definition)
         if (paid := old_data.payment(age, debt, self._definition)) is not None:
             self.ages.append(paid)
             self._subject.fire(time_us, read)
             if self._dead_time_us:  # its firing has left the debt to the present run too
-                watch, rest = self._memory(), old_data.debt_of(paid, self._definition)
+                watch = self._memory()
+                rest = old_data.debt_of(paid, self._definition)
                 watch.debt = old_data.lesser(watch.debt, rest)
 
     def _join(self, run: Run, later: Run, read: Read) -> None:
@@ -393,7 +404,8 @@ class Watcher:
             self._fire_late(run, read, run.until_us)
 
     def _fire_late(self, run: Run, read: Read, moment_us: int) -> None:
-        age, count = of_moment(self._now_us - moment_us), len(self.ages)
+        age = of_moment(self._now_us - moment_us)
+        count = len(self.ages)
         self._fire(run.since_us + self._second.duration_us, read, True, age)
         owed_us = age.age_us if len(self.ages) > count else 0  # the dead time may hold it back
         run.acted_us = max(run.until_us + owed_us, 1) if self._minds_age else self._now_us
@@ -418,7 +430,8 @@ class Watcher:
             self._newest = len(self.ages)
         elif self._minds_age and self._now_us - time_us < self._dead_time_us:
             # It may hold back a run that begins now.
-            watch, new = self._memory(), old_data.debt_of(age, self._definition)
+            watch = self._memory()
+            new = old_data.debt_of(age, self._definition)
             watch.debt = Debt(max(watch.debt.unsent_us, new.unsent_us), new.is_unset)
             self._may_owe = True
         self.ages.append(age if self._minds_age else NEWS)

@@ -82,14 +82,16 @@ def _read_second(message: rule_pb2.RuleDefinition, rule: Definition) -> Edition2
     _check(is_registered or not edition.subtypes, "only a registered model has subtypes")
     _check(len(edition.parties) <= PARTIES_MAX, f"it has more than {PARTIES_MAX} parties")
     _check(len(when.silent) <= SILENT_MAX, f"it waits for more than {SILENT_MAX} silent values")
-    parties = tuple([str(names.member(each)) for each in edition.parties])
+    parties = tuple([str(names.member(party)) for party in edition.parties])
     silent = tuple([checked_own_path(each) for each in when.silent])
     _check(_ascends(parties) and _ascends(silent), "a list is not distinct and ascending")
     days = DURATION_US_MAX // DAY_US
     _check(0 <= when.duration_us <= DURATION_US_MAX, f"a duration is from 0 to {days:,} days")
     _check(when.duration_us > 0 or not silent, "silence needs a duration")
-    _check(sum([each.each for each in rule.actions]) <= 1, "only one action may be on each twin")
-    is_related = all(each.relationship for each in rule.actions if each.each)
+    _check(
+        sum([action.each for action in rule.actions]) <= 1, "only one action may be on each twin"
+    )
+    is_related = all(action.relationship for action in rule.actions if action.each)
     _check(is_related, "an action on each twin needs a relationship")
     # It would go stale, or change with every write to any other property.
     is_plain = rule.kind is not RuleKind.DERIVE or own_paths(rule.paths) == rule.paths
@@ -97,7 +99,7 @@ def _read_second(message: rule_pb2.RuleDefinition, rule: Definition) -> Edition2
     if when.in_total:  # only a mirror knows the total, and all that it can do is open an alarm
         _check(when.duration_us > 0, "a total needs a duration")
         _check(not silent and not when.dead_time_us, "a total has neither silence nor a dead time")
-        only_raises = all(each.kind is ActionKind.RAISE for each in rule.actions)
+        only_raises = all(action.kind is ActionKind.RAISE for action in rule.actions)
         _check(only_raises, "a total can only raise events")
     terms = Terms(edition.follows, parties)
     second = Edition2Clauses(
@@ -124,7 +126,9 @@ def _check_protection(rule: Definition, second: Edition2Clauses) -> None:
     _check(is_known, f"it protects some of {', '.join(sorted(PROTECTABLE))}, in that order")
     has_parties = not words or len(second.terms.parties) > 0
     _check(has_parties, 'only parties can protect something; add "ends only with MEMBER"')
-    for each in [related_path(it) for it in rule.paths if it.startswith(RELATED)] if words else []:
+    for each in (
+        [related_path(path) for path in rule.paths if path.startswith(RELATED)] if words else []
+    ):
         word = READINGS if each[1].startswith("telemetry/") else SETTINGS
         _check(word not in words, f"it cannot protect the {word} of the twin related by {each[0]}")
     for action in rule.actions:
@@ -141,13 +145,15 @@ def _ascends(items: tuple[str, ...]) -> bool:
 
 def _read_first(message: rule_pb2.RuleDefinition) -> Definition:
     """Reads the parts that both editions have."""
-    size, name = message.ByteSize(), message.name
+    size = message.ByteSize()
+    name = message.name
     _check(size <= DEFINITION_BYTES_MAX, f"it has {size:,} of {DEFINITION_BYTES_MAX:,} bytes")
     _check(
         names.RULE_NAME.fullmatch(name) is not None,
         f"its name {excerpt(name)} must be 1 to 48 of a-z 0-9 - and begin with a letter",
     )
-    scope, kind = _read_scope(message), message.WhichOneof("kind")
+    scope = _read_scope(message)
+    kind = message.WhichOneof("kind")
     if kind == "require":
         return Definition(name, scope, RuleKind.REQUIRE, read_expression(message.require))
     if kind == "derive":
@@ -160,7 +166,7 @@ def _read_first(message: rule_pb2.RuleDefinition) -> Definition:
     _check(when.dead_time_us >= 0, "its dead time is negative")
     _check(1 <= len(when.actions) <= ACTIONS_MAX, f"a when has 1 to {ACTIONS_MAX} actions")
     condition = read_expression(when.condition)
-    actions = tuple([_read_action(each) for each in when.actions])
+    actions = tuple([_read_action(action) for action in when.actions])
     return Definition(name, scope, RuleKind.WHEN, condition, "", when.dead_time_us, actions)
 
 
@@ -207,7 +213,7 @@ def _value(message: rule_pb2.SendAction | rule_pb2.RaiseAction) -> Node | None:
 
 def _read_assignments(messages: Sequence[rule_pb2.Assignment]) -> tuple[tuple[str, Node], ...]:
     _check(len(messages) <= ASSIGNMENTS_MAX, f"an action sets at most {ASSIGNMENTS_MAX} properties")
-    return tuple([_read_assignment(each) for each in messages])
+    return tuple([_read_assignment(message) for message in messages])
 
 
 def _read_assignment(message: rule_pb2.Assignment) -> tuple[str, Node]:

@@ -51,7 +51,8 @@ def _is_record(fields: list[Any]) -> bool:
         expected = _TYPES[position]
         if type(field) is not expected and expected is not None:
             return False
-    least, greatest = fields[_MIN], fields[_MAX]
+    least = fields[_MIN]
+    greatest = fields[_MAX]
     return greatest is None if least is None else is_number(least) and is_number(greatest)
 
 
@@ -73,7 +74,9 @@ def fields_after(raw: bytes | None, salt: bytes, version: int, samples: int) -> 
 
 def add_numbers(fields: list[Any], numbers: list[Any]) -> None:
     """Adds numbers to the figures, one by one. Of equal extremes the first stays."""
-    least, greatest, total = fields[_MIN], fields[_MAX], fields[_SUM]
+    least = fields[_MIN]
+    greatest = fields[_MAX]
+    total = fields[_SUM]
     if least is None:
         least = greatest = numbers[0]
     for count, number in enumerate(numbers):

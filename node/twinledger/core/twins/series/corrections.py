@@ -82,7 +82,12 @@ def _read_change(item: CanonicalValue) -> SampleChange:
 def encode_changes(changes: Iterable[SampleChange]) -> bytes:
     """Returns changes as the canonical list that records hold and recounts hash."""
     return encode(
-        [[it.time_us, it.old] if it.withdrawn else [it.time_us, it.old, it.new] for it in changes]
+        [
+            [change.time_us, change.old]
+            if change.withdrawn
+            else [change.time_us, change.old, change.new]
+            for change in changes
+        ]
     )
 
 

@@ -80,7 +80,8 @@ def covering_keys(
         LedgerError: BAD_TWIN_ID, BAD_PATH; BAD_REQUEST for bad bounds or too many periods.
     """
     check_range(from_us, to_us)
-    twin, series = names.twin_id(twin_id), names.path(series, PATH_DEPTH_MAX)
+    twin = names.twin_id(twin_id)
+    series = names.path(series, PATH_DEPTH_MAX)
     keys: list[TotalsKey] = []
     while from_us < to_us:
         if len(keys) == PERIODS_MAX:
@@ -101,7 +102,8 @@ def check_range(from_us: int, to_us: int) -> None:
         if not 0 <= time_us < CALENDAR_END_US - HOUR_US:
             raise LedgerError(Code.BAD_REQUEST, "totals exist for the years from 1970 to 9999")
         if time_us % HOUR_US:
-            before, after = hour_text(time_us), hour_text(time_us + HOUR_US)
+            before = hour_text(time_us)
+            after = hour_text(time_us + HOUR_US)
             given = Timestamp(time_us).isoformat()
             detail = f"totals are kept for whole hours of UTC, and {given} is not the start of one"
             raise LedgerError(Code.BAD_REQUEST, f"{detail}: use {before} or {after}")
@@ -124,19 +126,19 @@ def _of_period(period: Period, raw: bytes | None) -> Totals:
 def combined(periods: Sequence[Totals]) -> Totals:
     """Returns the totals of periods that follow one another."""
     whole = Totals(periods[0].from_us, periods[-1].to_us)
-    filled = [each for each in periods if each.count or each.corrections]
+    filled = [totals for totals in periods if totals.count or totals.corrections]
     if not filled:
         return whole
     return replace(
         whole,
-        count=sum(each.count for each in filled),
-        numbers=sum(each.numbers for each in filled),
-        min=min((each.min for each in filled if each.min is not None), default=None),
-        max=max((each.max for each in filled if each.max is not None), default=None),
-        sum=reduce(add, (each.sum for each in filled)),
-        first_version=min(each.first_version for each in filled),
-        last_version=max(each.last_version for each in filled),
+        count=sum(totals.count for totals in filled),
+        numbers=sum(totals.numbers for totals in filled),
+        min=min((totals.min for totals in filled if totals.min is not None), default=None),
+        max=max((totals.max for totals in filled if totals.max is not None), default=None),
+        sum=reduce(add, (totals.sum for totals in filled)),
+        first_version=min(totals.first_version for totals in filled),
+        last_version=max(totals.last_version for totals in filled),
         digest=periods[0].digest if len(periods) == 1 else b"",
-        corrections=sum(each.corrections for each in filled),
-        revisions=sum(each.revisions for each in filled),
+        corrections=sum(totals.corrections for totals in filled),
+        revisions=sum(totals.revisions for totals in filled),
     )

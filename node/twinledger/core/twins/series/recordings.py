@@ -85,12 +85,13 @@ class Recording:
         self.twin_key: Final = twin_key(self._twin_id)
         self.keys: Final[list[bytes]] = []
         for batch in operation.batches[:]:
-            series, times_us = batch.series, batch.times_us[:]
+            series = batch.series
+            times_us = batch.times_us[:]
             self._batches.append((series, times_us, batch))
             name = f"{self._twin_id}/{series}".encode()
             self.keys.append(TELEMETRY + name)
             stem = TOTALS + name
-            self.keys.extend([stem + each for each in _period_suffixes(times_us[0] // HOUR_US)])
+            self.keys.extend([stem + suffix for suffix in _period_suffixes(times_us[0] // HOUR_US)])
         if root is not None:
             self.keys.append(self.twin_key)
 
@@ -105,7 +106,7 @@ class Recording:
         for number, (name, times_us, batch) in enumerate(self._batches):
             offer_interpreter_lock()
             signed: list[Any] = batch.doubles[:] or batch.ints[:]
-            signed = signed or [from_wire(each, WIDEST_LIMITS) for each in batch.values]
+            signed = signed or [from_wire(value, WIDEST_LIMITS) for value in batch.values]
             entry = records[keys[4 * number]]
             series = entry if isinstance(entry, _Series) else _Series(name, entry)
             values = signed
@@ -162,7 +163,9 @@ class _Series:
     def __init__(self, name: str, raw: bytes | None) -> None:
         span = SeriesSpan(0, 0, 0, encode(None)) if raw is None else SeriesSpan.decode(raw)
         self.name: Final = name
-        self.samples, self.earliest_us, self.latest_us = span[0], span[1], span[2]
+        self.samples = span[0]
+        self.earliest_us = span[1]
+        self.latest_us = span[2]
         self.value: object = decode_leaf(span.value)
 
     def takes_doubles_for(self, value: object) -> bool:
@@ -175,14 +178,17 @@ class _Series:
         if not self.samples or times_us[0] < self.earliest_us:
             self.earliest_us = times_us[0]
         if times_us[-1] >= self.latest_us:
-            self.latest_us, self.value = times_us[-1], last
+            self.latest_us = times_us[-1]
+            self.value = last
         self.samples += len(times_us)
         self.writer = writer
 
     def encode(self) -> bytes:
         source, position, observed_at_us = self.writer
         authors: list[Any] = source.authors.split()
-        time_us, height, index = source.time.us, source.height, source.index
+        time_us = source.time.us
+        height = source.height
+        index = source.index
         origin = encode_origin(
             source.transaction_id, authors, observed_at_us, time_us, height, index
         )

@@ -101,12 +101,16 @@ class Recount(NamedTuple):
     ) -> Recount:
         """Returns the recount after more runs of times and values. No time of a run steps back."""
         corrector = Corrector(changes, [at for at, waits in enumerate(self.pending) if waits])
-        presented, digest, totals, span = self.presented, self.digest, self.totals, self.span
+        presented = self.presented
+        digest = self.digest
+        totals = self.totals
+        span = self.span
         samples: list[tuple[int, Any]] = [
             (time_us, decode_leaf(raw)) for time_us, raw in self.outlined_samples()
         ]
         for run in runs:
-            presented, digest = presented + len(run[0]), chain_samples(digest, *run)
+            presented = presented + len(run[0])
+            digest = chain_samples(digest, *run)
             times_us, values = corrector.apply(*run)
             if times_us:
                 totals = _with_samples(totals, times_us, values)
@@ -145,16 +149,17 @@ class Recount(NamedTuple):
 def _with_samples(totals: PeriodRecord, times_us: list[int], values: list[Any]) -> PeriodRecord:
     digest = chain_samples(totals.digest, times_us, values)
     totals = totals._replace(samples=totals.samples + len(values), digest=digest)
-    numbers = [each for each in values if type(each) is float or type(each) is int]
+    numbers = [value for value in values if type(value) is float or type(value) is int]
     return totals.with_numbers(numbers) if numbers else totals
 
 
 def _encode_outline(samples: list[tuple[int, Any]], changes: Sequence[SampleChange]) -> bytes:
     """Returns the outline of some samples, which keep the order of recording within one time."""
     samples = sorted(samples, key=lambda each: each[0])
-    times_us, count = [time_us for time_us, _ in samples], len(samples)
+    times_us = [time_us for time_us, _ in samples]
+    count = len(samples)
     kept = {0, count - 2, count - 1}
-    for time_us in {each.time_us for each in changes}:
+    for time_us in {change.time_us for change in changes}:
         kept.update(range(bisect_left(times_us, time_us) - 1, bisect(times_us, time_us) + 1))
     pairs = [samples[at] for at in sorted(kept) if 0 <= at < count]
     raw = encode([item for time_us, value in pairs for item in (time_us, encode(value))])

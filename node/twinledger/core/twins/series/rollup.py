@@ -30,19 +30,19 @@ def summed_again(state: StateView, key: TotalsKey) -> PeriodRecord:
     extreme.
     """
     records = [find_totals(state, key._replace(period=part)) for part in parts_of(key.period)]
-    parts = [each for each in records if each is not None]
+    parts = [record for record in records if record is not None]
     return PeriodRecord(
         salt=b"",
-        samples=sum(each.samples for each in parts),
-        numbers=sum(each.numbers for each in parts),
-        min=min((each.min for each in parts if each.min is not None), default=None),
-        max=max((each.max for each in parts if each.max is not None), default=None),
-        sum=reduce(add, (each.sum for each in parts), 0.0),
-        first_version=min(each.first_version for each in parts),
-        last_version=max(each.last_version for each in parts),
+        samples=sum(record.samples for record in parts),
+        numbers=sum(record.numbers for record in parts),
+        min=min((record.min for record in parts if record.min is not None), default=None),
+        max=max((record.max for record in parts if record.max is not None), default=None),
+        sum=reduce(add, (record.sum for record in parts), 0.0),
+        first_version=min(record.first_version for record in parts),
+        last_version=max(record.last_version for record in parts),
         digest=b"",
-        corrections=sum(each.corrections for each in parts),
-        revisions=sum(each.revisions for each in parts),
+        corrections=sum(record.corrections for record in parts),
+        revisions=sum(record.revisions for record in parts),
     )
 
 
@@ -66,7 +66,8 @@ def nearest_filled_hour(
             if totals is not None and totals.samples:
                 yield from [period] if period.is_hour else filled(parts_of(period))
 
-    month, last = periods_at(hour.period.from_us)[_MONTH], periods_at(bound_us)[_MONTH]
+    month = periods_at(hour.period.from_us)[_MONTH]
+    last = periods_at(bound_us)[_MONTH]
     while True:
         on_month()
         for period in filled([month]):

@@ -68,8 +68,10 @@ def periods_of_hour(hours: int) -> tuple[Period, Period, Period]:
     """Returns what `periods_at` does, so many hours after 1970 began."""
     days, hour = divmod(hours, 24)
     day = date.fromordinal(_FIRST_DAY + days)
-    day_us, name = days * DAY_US, day.isoformat()
-    hour_us, month_us = day_us + hour * HOUR_US, day_us - (day.day - 1) * DAY_US
+    day_us = days * DAY_US
+    name = day.isoformat()
+    hour_us = day_us + hour * HOUR_US
+    month_us = day_us - (day.day - 1) * DAY_US
     return (
         Period(month_us, month_us + monthrange(day.year, day.month)[1] * DAY_US, name[:7]),
         Period(day_us, day_us + DAY_US, name),

@@ -34,7 +34,9 @@ def approval(key: Values, raw: bytes) -> list[Values]:
 
 def seats(key: Values, raw: bytes) -> list[Values]:
     """Returns a record's rows of `approval_seats`, without the number."""
-    return [(it.party, *_answer(it.answer)) for it in ApprovalRecord.decode(key[0], raw).seats]
+    return [
+        (seat.party, *_answer(seat.answer)) for seat in ApprovalRecord.decode(key[0], raw).seats
+    ]
 
 
 def _answer(answer: Answer | None) -> Values:
@@ -48,17 +50,20 @@ def _answer(answer: Answer | None) -> Values:
 def twins(key: Values, raw: bytes) -> list[Values]:
     """Returns a record's rows of `approval_twins`, without the number."""
     record = ApprovalRecord.decode(key[0], raw)
-    buyers = {it.transfer_twin.twin_id: it.transfer_twin.new_owner for it in record.messages()}
+    buyers = {
+        message.transfer_twin.twin_id: message.transfer_twin.new_owner
+        for message in record.messages()
+    }
     return [(twin_id, buyers.get(twin_id)) for twin_id in record.twins]
 
 
 def hand_overs(key: Values, raw: bytes) -> list[Values]:
     """Returns a record's rows of `approval_hand_overs`, without the number."""
-    messages = (each.hand_over for each in ApprovalRecord.decode(key[0], raw).messages())
+    messages = (message.hand_over for message in ApprovalRecord.decode(key[0], raw).messages())
     return [
-        (position, it.twin_id, it.giver, it.receiver, it.container or None)
-        for position, it in enumerate(messages)
-        if it.twin_id
+        (position, message.twin_id, message.giver, message.receiver, message.container or None)
+        for position, message in enumerate(messages)
+        if message.twin_id
     ]
 
 
@@ -67,8 +72,11 @@ def attempts(
 ) -> list[Values]:
     """Returns the rows of `approval_attempts` for a transaction, given its height and index."""
     reasons = {
-        each.failed_operation: (stored_detail(each.code), stored_detail(each.detail) or None)
-        for each in refusals
+        refusal.failed_operation: (
+            stored_detail(refusal.code),
+            stored_detail(refusal.detail) or None,
+        )
+        for refusal in refusals
     }
     rows: list[Values] = []
     for position, event in enumerate(receipt.events):

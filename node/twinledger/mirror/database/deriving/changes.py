@@ -145,7 +145,8 @@ class ChangeRows:
         """Adds a value whose ints a migration turned into doubles. It keeps its origin."""
         if raw is not None:
             encoded, _, value = split_leaf(PROPERTY_FORM, raw)
-            origin, height = Origin.read(encoded), update.origin[4]
+            origin = Origin.read(encoded)
+            height = update.origin[4]
             source = (origin.effective_time_us, *origin_columns(origin))
             self._put(update._replace(origin=source), key, columns(value), copied_at_height=height)
 

@@ -111,7 +111,8 @@ class HistoryRows:
             if not event.version:  # only twins have versions
                 continue
             operation = read_operation(message, WIDEST_LIMITS).value
-            authors, observed_us = " ".join(by), observed_at_us(message)
+            authors = " ".join(by)
+            observed_us = observed_at_us(message)
             key = (event.subject, event.version)
             path = message.put_content.path if event.kind is EventKind.CONTENT_PUT else None
             row = (*key, event.kind.value, height, index, number, authors, observed_us)
@@ -132,18 +133,19 @@ class HistoryRows:
     ) -> None:
         self.firings += [
             (
-                *(*transaction, each.position, *split_version_name(each.rule), each.twin_id),
-                *(each.failed, len(each.events), time_us),
-                *(stored_detail(each.code) or None, stored_detail(each.detail) or None),
-                each.related_id or None,
+                *(*transaction, firing.position, *split_version_name(firing.rule), firing.twin_id),
+                *(firing.failed, len(firing.events), time_us),
+                *(stored_detail(firing.code) or None, stored_detail(firing.detail) or None),
+                firing.related_id or None,
             )
-            for each in firings(receipt.events, refusals)
+            for firing in firings(receipt.events, refusals)
         ]
 
     def _add_samples(self, record: Record, version: int, height: int) -> None:
         twin_id, first = record.twin_id, 0
         for batch in record.batches:
-            series, samples = batch.series, zip(batch.times_us, batch.values, strict=True)
+            series = batch.series
+            samples = zip(batch.times_us, batch.values, strict=True)
             self.samples += [
                 (twin_id, series, time_us, version, position, *sample_columns(value), height)
                 for position, (time_us, value) in enumerate(samples, first)

@@ -197,7 +197,8 @@ def _period_columns(name: str) -> Values:
 def _totals(_key: Values, raw: bytes) -> list[Values]:
     _, samples, numbers, least, greatest, total, _, _, _, *corrected = read_fields(raw)
     if least is not None:
-        least, greatest = least + 0.0, greatest + 0.0
+        least = least + 0.0
+        greatest = greatest + 0.0
     return [(samples, numbers, least, greatest, total + 0.0, corrected[0] if corrected else 0)]
 
 
@@ -227,7 +228,8 @@ def _fleet_rules(_key: Values, raw: bytes) -> list[Values]:
 
 
 def _rule_columns(rule: AnyRule) -> Values:
-    reads, permissions = Permission.READ in rule.permissions, " ".join(to_json(rule.permissions))
+    reads = Permission.READ in rule.permissions
+    permissions = " ".join(to_json(rule.permissions))
     return rule.path, to_json(rule.effect), reads, permissions, rule.expires_at_us
 
 

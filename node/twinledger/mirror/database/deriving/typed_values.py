@@ -149,7 +149,8 @@ def _number_key(number: float) -> str:
 
 def number_of(sort_key: str) -> float:
     """Returns the int or double that has a sort key. Raises ValueError or OverflowError."""
-    bits, distance = int(sort_key[1:17], 16) - _SIGN_BIT, int(sort_key[17:], 16) - _ROUNDING_MAX
+    bits = int(sort_key[1:17], 16) - _SIGN_BIT
+    distance = int(sort_key[17:], 16) - _ROUNDING_MAX
     nearest: float = struct.unpack(">d", abs(bits).to_bytes(8))[0] * (-1 if bits < 0 else 1)
     whole = int(nearest)
     return whole + distance if whole == nearest and abs(whole) <= _SIGN_BIT else nearest
@@ -160,14 +161,17 @@ def items_of(key: str, value: CanonicalValue) -> list[Item]:
     items = [Item("", 0, typed(value))]
     if not isinstance(value, list | dict):
         return items
-    members, cut, name_bytes = Counter[str](), set[str](), 0
+    members = Counter[str]()
+    cut = set[str]()
+    name_bytes = 0
     pending = deque([("", False, value)])
     while pending:
         outer, in_list, container = pending.popleft()
         if isinstance(container, dict):
             inner = ((f"{outer}/{_segment(name)}", each) for name, each in container.items())
         else:
-            inner, in_list = ((outer, each) for each in container), True
+            inner = ((outer, each) for each in container)
+            in_list = True
         for field, each in inner:
             size = len(field.encode())
             name_bytes += len(key) + size

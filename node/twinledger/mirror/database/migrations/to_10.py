@@ -147,7 +147,8 @@ def _copy_samples(connection: Connection, old: str, progress: Callable[[int], No
         ORDER BY series_id DESC, time_us DESC, version DESC, position DESC LIMIT 1) r
         USING (series_id)"""
     )
-    done, after = 0, {"twin_id": "", "series": "", "time_us": 0, "version": 0, "position": 0}
+    done = 0
+    after = {"twin_id": "", "series": "", "time_us": 0, "version": 0, "position": 0}
     while count := connection.execute(copy, after).rowcount:
         done += count
         progress(done)
@@ -156,7 +157,8 @@ def _copy_samples(connection: Connection, old: str, progress: Callable[[int], No
 
 def _move_index(connection: Connection, definition: str) -> None:
     """Creates a user's index of `samples` on `sample_rows`, or logs that it cannot."""
-    old, new = printable(definition, _DEFINITION_LENGTH_MAX), _on_sample_rows(definition)
+    old = printable(definition, _DEFINITION_LENGTH_MAX)
+    new = _on_sample_rows(definition)
     if new is None:
         _logger.warning(
             "an index of yours is dropped, because samples is a view of sample_rows, which has "
@@ -190,7 +192,8 @@ def _on_sample_rows(definition: str) -> str | None:
 def _list_alarms(connection: Connection, progress: Progress) -> None:
     """Lists each stored event as an open alarm. Version 5 could hold no closing."""
     total = connection.scalar(text("SELECT count(*) FROM updates WHERE kind = 'EVENT_RAISED'"))
-    bounds, done = {"height": 0, "index": -1, "count": _EVENTS_AT_ONCE}, 0
+    bounds = {"height": 0, "index": -1, "count": _EVENTS_AT_ONCE}
+    done = 0
     while done < total and (events := connection.execute(text(_EVENTS), bounds).all()):
         by_transaction = groupby(events, attrgetter("height", "transaction_index"))
         rows = [row for _, group in by_transaction for row in _alarms(connection, next(group))]

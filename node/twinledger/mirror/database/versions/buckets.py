@@ -77,7 +77,8 @@ class Buckets:
         self, tree: Tree, changes: Iterable[Change], progress: Callable[[int, int], None]
     ) -> Tree:
         """Returns a tree after changes of different paths."""
-        nodes, buckets = dict(tree.nodes), dict(tree.buckets)
+        nodes = dict(tree.nodes)
+        buckets = dict(tree.buckets)
         changed = set[int]()
         deque(self._distribute(pages_of(changes), changed), 0)
         if tree.stored is not None and not nodes:
@@ -105,7 +106,8 @@ class Buckets:
         It yields after each short step.
         """
         yield from remove_pages(self._connection, range(1 << _LEVELS, 2 << _LEVELS), height)
-        changed, rows = set[int](), list[schema.Values]()
+        changed = set[int]()
+        rows = list[schema.Values]()
         yield from self._distribute(changes, changed)
         for node in sorted(changed):
             rows += self._subtree(stored, node, _by_path(self._distributed(node))).rows(height)
@@ -117,7 +119,9 @@ class Buckets:
 
     def prove(self, tree: Tree, path: bytes) -> StateProof:
         """Returns the proof of a leaf or of its absence; DATA_DAMAGED for a false stored page."""
-        last, node, siblings = number_of(path), 1, list[bytes]()
+        last = number_of(path)
+        node = 1
+        siblings = list[bytes]()
         while len(end := tree.nodes.get(node, NO_LEAVES)) == INNER_SIZE and len(siblings) < _LEVELS:
             node = last >> MAX_DEPTH - 1 - len(siblings)
             siblings.append(_hash_of(tree.nodes.get(node ^ 1, NO_LEAVES)))
@@ -128,7 +132,8 @@ class Buckets:
             at = WIDTH
             while len(end) == INNER_SIZE:
                 if at >= WIDTH:
-                    page, at = below.pages[node], 1
+                    page = below.pages[node]
+                    at = 1
                 node = last >> MAX_DEPTH - 1 - len(siblings)
                 at = 2 * at + node % 2
                 siblings.append(_hash_of(page[at ^ 1]))
@@ -150,7 +155,8 @@ class Buckets:
         """Stores changes by their buckets in place of earlier ones, and adds those to `changed`."""
         with typed_errors(SCRATCH_NAME):
             self._scratch.execute("DELETE FROM changes")
-        by_node, count = defaultdict[int, list[bytes]](list), 0
+        by_node = defaultdict[int, list[bytes]](list)
+        count = 0
         for part in chain(changes, [None]):
             for path, leaf in part or ():
                 node = (1 << 16 | int.from_bytes(path[:2])) >> 16 - _LEVELS
@@ -160,7 +166,8 @@ class Buckets:
                 rows = [(node, b"".join(leaves)) for node, leaves in by_node.items()]
                 with typed_errors(SCRATCH_NAME):
                     self._scratch.executemany("INSERT INTO changes VALUES (?, ?)", rows)
-                by_node, count = defaultdict(list), 0
+                by_node = defaultdict(list)
+                count = 0
             yield
 
     def _distributed(self, node: int) -> bytes:

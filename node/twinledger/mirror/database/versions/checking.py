@@ -54,7 +54,7 @@ def unsound_heights(connection: Connection, scratch: sqlite3.Connection, size: i
     with typed_errors(SCRATCH_NAME):
         scratch.execute("CREATE TABLE versions (height, tree TEXT, path BLOB, leaf BLOB)")
     for rows in streamed(connection, select(record_versions)):
-        entries = [(height, *each) for key, height, raw in rows for each in _entries(key, raw)]
+        entries = [(height, *entry) for key, height, raw in rows for entry in _entries(key, raw)]
         with typed_errors(SCRATCH_NAME):
             scratch.executemany("INSERT INTO versions VALUES (?, ?, ?, ?)", entries)
     with typed_errors(SCRATCH_NAME):
@@ -75,13 +75,17 @@ def _first_unsound(
     connection: Connection, scratch: sqlite3.Connection, covered: range
 ) -> int | None:
     version = connection.execute(select(schema.mirror.c.schema_version)).scalar_one()
-    checkpoints, later = set[int](), summaries(connection, range(0))
+    checkpoints = set[int]()
+    later = summaries(connection, range(0))
     if schema.is_in_version(schema.version_summaries, version):
         stored = schema.version_checkpoints.c
         query = select(stored.height).where(stored.passing.is_not(None))
-        checkpoints, later = set(connection.scalars(query)), summaries(connection, covered)
-    trees, derived = _NewestTrees(scratch), Derivation(connection, covered, Passing(covered.start))
-    summary, height = next(later, None), covered.start
+        checkpoints = set(connection.scalars(query))
+        later = summaries(connection, covered)
+    trees = _NewestTrees(scratch)
+    derived = Derivation(connection, covered, Passing(covered.start))
+    summary = next(later, None)
+    height = covered.start
     with suppress_codes(Code.DATA_DAMAGED):
         for height in covered:
             keys = set[bytes]()
@@ -161,7 +165,8 @@ class _NewestTrees:
         with typed_errors(SCRATCH_NAME):
             stored = self._scratch.execute(_OF_HEIGHT, (height,))
             for tree, rows in groupby(merge(stored, derived), itemgetter(0)):
-                previous, claimed = self._root(tree), list[bytes]()
+                previous = self._root(tree)
+                claimed = list[bytes]()
                 self._change(tree, _changes(rows, claimed))
                 if tree and self._root(tree) != (claimed[0] if claimed else previous):
                     return False

@@ -135,7 +135,8 @@ def all_tree_keys(connection: Connection) -> Iterator[bytes]:
 def store_checkpoint(connection: Connection, height: int, *, is_present: bool = False) -> Effort:
     """Makes a covered height a checkpoint. `is_present` says that `records` has its state."""
     covered = lookups.range_with(connection, height)
-    start, packed = last_passing(connection, covered, height), b""
+    start = last_passing(connection, covered, height)
+    packed = b""
     plan, limit = None, 0
     with _tolerating_damage():
         written = _last_writes(connection, start, height)
@@ -145,9 +146,12 @@ def store_checkpoint(connection: Connection, height: int, *, is_present: bool = 
         packed = pack_passing(map(versions.read, lookups.pages_of(sorted(current))))
         plan, limit = _plan(connection, covered, height, written, current)
     if plan is None or plan.settled is not None:
-        tree_from, pending, limit = None, None, max(limit, 2 * PENDING_KEYS_MIN)
+        tree_from = None
+        pending = None
+        limit = max(limit, 2 * PENDING_KEYS_MIN)
     else:
-        tree_from, pending = plan.tree_from, pack_keys(plan.pending)
+        tree_from = plan.tree_from
+        pending = pack_keys(plan.pending)
     limit = min(max(limit, 2 * len(plan.pending) if plan else 0, EFFORT_MIN), EFFORT_MAX)
     row = (height, limit, tree_from, pending, packed)
     bulk.upsert(connection, schema.version_checkpoints, [row])
@@ -156,7 +160,8 @@ def store_checkpoint(connection: Connection, height: int, *, is_present: bool = 
 
 def plan_of(connection: Connection, covered: range, height: int) -> TreePlan:
     """Returns the plan for a stored checkpoint, whose predecessor has its tree."""
-    current, plan = set[bytes](), None
+    current = set[bytes]()
+    plan = None
     with _tolerating_damage():
         current = set(last_passing(connection, covered, height).heights())
         written = _last_writes(connection, last_passing(connection, covered, height - 1), height)
@@ -192,7 +197,7 @@ def _plan(
     if previous == height or not _are_summarized(connection, previous, height):
         return first_plan(connection, height, in_state_tree(current)), limit
     each_block = summaries(connection, range(previous + 1, height + 1))
-    kept = {key: each.height for each in each_block for key in unpack_keys(each.keys)}
+    kept = {key: summary.height for summary in each_block for key in unpack_keys(summary.keys)}
     limit += EFFORT_OF_A_KEY * sum(not key.startswith(TOTALS) for key in kept)
     if (base := base_of(connection, range(previous, height), previous)) is None:
         return None, limit

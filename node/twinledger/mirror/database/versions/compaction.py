@@ -88,7 +88,8 @@ def _compact_to_checkpoint(
     with typed_errors(SCRATCH_NAME):
         (height,) = scratch.execute("SELECT min(height) FROM heights").fetchone()
     covered = lookups.range_with(connection, height)
-    effort, start = effort_at(connection, height - 1), last_passing(connection, covered, height - 1)
+    effort = effort_at(connection, height - 1)
+    start = last_passing(connection, covered, height - 1)
     last_rows = start.heights() if start.height == height - 1 else {}
     while (writes := _take_writes(connection, scratch, height)) is not None:
         verified = _verified_division(connection, covered, height, writes)

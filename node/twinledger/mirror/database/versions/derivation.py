@@ -46,7 +46,9 @@ class Derivation:
         self.checkpoint = self.height = start.height
         self.written: dict[bytes, int] = {}
         self.settled: set[bytes] = set()
-        self._connection, self._covered, self._twin_id = connection, covered, twin_id
+        self._connection = connection
+        self._covered = covered
+        self._twin_id = twin_id
         self._values: Records = {}
         self._replaced = defaultdict[int, list[bytes]](list)
         """The keys of `_values`, by the height of their next row."""
@@ -55,7 +57,7 @@ class Derivation:
         versions = start.versions()
         if twin_id is not None:
             name = [twin_id.encode()]
-            versions = (each for each in versions if each[0].split(b"/", 2)[1:2] == name)
+            versions = (version for version in versions if version[0].split(b"/", 2)[1:2] == name)
         for page in pages_of(versions):
             self._take_packed(page)
 
@@ -81,9 +83,9 @@ class Derivation:
             of_block = recordings(self._connection, summary, self._twin_id)
             keys = list(chain.from_iterable([each.keys for each in of_block]))
             self._load(chain(keys, [each.twin_key for each in of_block]))
-            for each in of_block:
-                twin = each.twin(self._values)
-                each.write(self._values, twin, self._model(twin.model))
+            for recording in of_block:
+                twin = recording.twin(self._values)
+                recording.write(self._values, twin, self._model(twin.model))
         self.written.update(zip(keys, repeat(summary.height)))
         return keys
 
@@ -117,7 +119,8 @@ class Derivation:
 
     def _load(self, keys: Iterable[bytes]) -> dict[bytes, int]:
         """Reads the rows of those keys that it lacks, and returns their heights."""
-        heights, values = {}, self._values
+        heights = {}
+        values = self._values
         for page in pages_of(sorted(set(filterfalse(values.__contains__, keys)))):
             rows = versions_at(self._connection, page, self._covered, self.height)
             for key, value, since, until in rows:

@@ -57,10 +57,8 @@ def gaps(connection: Connection) -> list[range]:
     """
     size = connection.scalar(select(func.coalesce(func.max(blocks.c.height) + 1, 0))) or 0
     covered = covered_ranges(connection)
-    starts, stops = (
-        [0, *(heights.stop for heights in covered)],
-        [*(heights.start for heights in covered), size],
-    )
+    starts = [0, *(heights.stop for heights in covered)]
+    stops = [*(heights.start for heights in covered), size]
     return [gap for gap in map(range, starts, stops, strict=False) if gap]
 
 
@@ -114,7 +112,8 @@ def versions_at(
 ) -> list[Version]:
     """Returns the values with the heights in that range at which each is the newest row."""
     query = f"SELECT key, {_VALUE}, coalesce({_WRITTEN}, ?), coalesce({_REPLACED}, ?) FROM wanted"
-    earlier, later = (covered.start, height), (height + 1, covered.stop - 1)
+    earlier = (covered.start, height)
+    later = (height + 1, covered.stop - 1)
     bounds = (*earlier, *earlier, covered.start, *later, covered.stop)
     return list(map(Version._make, for_keys(connection, keys, query, bounds)))
 
@@ -127,7 +126,9 @@ class RowState:
 
     def __init__(self, connection: Connection, covered: range, height: int) -> None:
         """`covered` is the range that has the height."""
-        self._connection, self._covered, self._height = connection, covered, height
+        self._connection = connection
+        self._covered = covered
+        self._height = height
 
     def get(self, key: bytes) -> bytes | None:
         """Returns the value at a key, or None when there is none."""
@@ -148,9 +149,11 @@ def for_keys(
         return ()
     wanted: tuple[Any, ...]
     if is_sqlite(connection):
-        source, wanted = "VALUES " + ", ".join(["(?)"] * len(keys)), (*map(bytearray, keys),)
+        source = "VALUES " + ", ".join(["(?)"] * len(keys))
+        wanted = (*map(bytearray, keys),)
     else:
-        source, wanted = "SELECT unnest(?::bytea[])", (list(keys),)
+        source = "SELECT unnest(?::bytea[])"
+        wanted = (list(keys),)
     return query_rows(connection, f"WITH wanted(key) AS ({source}) {query}", (*wanted, *bounds))
 
 

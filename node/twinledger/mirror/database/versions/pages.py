@@ -69,13 +69,16 @@ class ChangedSubtree:
             if slots and (node == self._top or len(page[1]) == INNER_SIZE):
                 whole_at = self._whole_at.get(node)
                 if whole_at is None or len(slots) > WIDTH // 2:
-                    whole_at, slots = height, differing_slots(page, {})
+                    whole_at = height
+                    slots = differing_slots(page, {})
                 rows.append((_key_of(node), height, whole_at, encode_slots(slots)))
         return rows
 
     def _read_paths(self, connection: Connection, tree: StoredTree, paths: Iterable[int]) -> None:
         """Reads the stored pages on some paths, with one query for each level."""
-        stored, nodes, shift = self._stored, [self._top], MAX_DEPTH + 1 - self._top.bit_length()
+        stored = self._stored
+        nodes = [self._top]
+        shift = MAX_DEPTH + 1 - self._top.bit_length()
         while nodes:
             for keys in pages_of(map(_key_of, sorted(nodes))):
                 self._add(for_keys(connection, keys, _ROWS, (tree.last, *tree)))
@@ -94,7 +97,8 @@ class ChangedSubtree:
             else:
                 pages[key] = height, [slots]
         for key, (whole_at, parts) in pages.items():
-            node, raw = int.from_bytes(key), b"".join(parts)
+            node = int.from_bytes(key)
+            raw = b"".join(parts)
             self._stored[node] = decode_slots(raw)
             if len(parts) < _ROWS_OF_A_PAGE_MAX and len(raw) < _BYTES_OF_A_PAGE_MAX:
                 self._whole_at[node] = whole_at
@@ -108,7 +112,8 @@ def remove_pages(connection: Connection, tops: range, height: int) -> Iterator[N
     pages = list(pages_of(map(_key_of, tops)))
     if not any(for_keys(connection, keys, _AT_HEIGHT, (height,)) for keys in pages):
         return
-    node, size = tree_pages.c.node, len(pages[0][0])
+    node = tree_pages.c.node
+    size = len(pages[0][0])
     is_top = (func.length(node) == size) & node.between(pages[0][0], pages[-1][-1])
     below = delete(tree_pages).where(tree_pages.c.height == height, ~is_top)
     start: bytes | None = b""

@@ -28,10 +28,12 @@ class Passing(NamedTuple):
 
     def versions(self) -> Iterator[tuple[bytes, int, bytes]]:
         """Yields each key with the height that wrote it and its value, or raises DATA_DAMAGED."""
-        stream, rest = zlib.decompressobj(), b""
+        stream = zlib.decompressobj()
+        rest = b""
         try:
             for step in range(0, len(self.packed), _STEP_BYTES):
-                raw, at = rest + stream.decompress(self.packed[step : step + _STEP_BYTES]), 0
+                raw = rest + stream.decompress(self.packed[step : step + _STEP_BYTES])
+                at = 0
                 while (start := at + _ENTRY.size) <= len(raw):
                     height, key_size, size = _ENTRY.unpack_from(raw, at)
                     if (end := start + key_size + size) > len(raw):
@@ -57,7 +59,8 @@ def last_passing(connection: Connection, covered: range, height: int) -> Passing
 
 def pack_passing(pages: Iterable[Iterable[tuple[bytes, int, bytes]]]) -> bytes:
     """Packs versions, which come in pages."""
-    stream, parts = zlib.compressobj(), list[bytes]()
+    stream = zlib.compressobj()
+    parts = list[bytes]()
     for page in pages:
         entries = [_ENTRY.pack(at, len(key), len(raw)) + key + raw for key, at, raw in page]
         parts.append(stream.compress(b"".join(entries)))

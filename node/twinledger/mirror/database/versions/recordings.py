@@ -78,7 +78,9 @@ def last_passing_writes(connection: Connection, heights: range) -> dict[bytes, i
 def passing_keys(connection: Connection, summary: Summary) -> list[bytes]:
     """Returns the keys that got a passing version in a block, or raises DATA_DAMAGED."""
     with reading_block(summary.height):
-        return list(chain.from_iterable([each.keys for each in recordings(connection, summary)]))
+        return list(
+            chain.from_iterable([recording.keys for recording in recordings(connection, summary)])
+        )
 
 
 @contextmanager

@@ -122,7 +122,8 @@ def _extend(
         connection.execute(insert(version_ranges).values(first_height=0, last_height=0))
         _store_blocks(connection, 0, writes[:1], checkpoints.Effort(0, 0))
         checkpoints.store_checkpoint(connection, 0)
-        first, writes = 1, writes[1:]
+        first = 1
+        writes = writes[1:]
     extension = update(version_ranges).where(_RANGE.last_height == first - 1)
     if connection.execute(extension.values(last_height=last)).rowcount:
         effort = checkpoints.effort_at(connection, first - 1)
@@ -133,7 +134,8 @@ def _extend(
 def _store_blocks(
     connection: Connection, first: int, writes: Sequence[Writes], effort: checkpoints.Effort
 ) -> checkpoints.Effort:
-    rows, summaries = [], []
+    rows = []
+    summaries = []
     for height, of_block in enumerate(writes, first):
         block = divide(connection, height, of_block)
         effort = effort.after(block)

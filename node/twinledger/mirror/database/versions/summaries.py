@@ -119,7 +119,8 @@ def divide(connection: Connection, height: int, writes: Writes) -> Division:
 
 def _passing_twins(connection: Connection, height: int, writes: Writes) -> dict[bytes, bytes]:
     """Returns the twins whose series only signed samples changed, with `Summary.roots`."""
-    kinds, generated = defaultdict[TwinId, set[str]](set), set[TwinId]()
+    kinds = defaultdict[TwinId, set[str]](set)
+    generated = set[TwinId]()
     for twin_id, kind, authors, approval in query_rows(connection, _UPDATES, (height,)):
         kinds[twin_id].add(kind)
         if kind == RECORDED and (approval or is_rule_version(authors)):
@@ -135,7 +136,8 @@ def _passing_twins(connection: Connection, height: int, writes: Writes) -> dict[
 
 def _count_new(hours: Sequence[bytes], writes: Writes) -> tuple[int, int]:
     """Returns about how many of the written hours are new, and how many of their series."""
-    new_hours, samples = 0, dict[bytes, int]()
+    new_hours = 0
+    samples = dict[bytes, int]()
     for key in hours:
         hour = PeriodRecord.decode(writes[key] or b"")
         if hour.first_version == hour.last_version:

@@ -61,7 +61,9 @@ class Upkeep:
 
     def restart(self) -> None:
         """Gives up its tree. It must, when a step is rolled back or stored versions change."""
-        work, self._work, self._lowest = self._work, None, 0
+        work = self._work
+        self._work = None
+        self._lowest = 0
         if work is not None:
             work.steps.close()
 

@@ -25,7 +25,8 @@ _RETRY_SECONDS_MAX: Final = 30.0
 
 
 def _main() -> NoReturn:
-    connection, received = socket_to_mirror(), queue.SimpleQueue[Any]()
+    connection = socket_to_mirror()
+    received = queue.SimpleQueue[Any]()
 
     def listen() -> NoReturn:
         stream = connection.makefile("rb")

@@ -58,7 +58,8 @@ class Draft:
     """
 
     def __init__(self, site: Site, names: tuple[str, str]) -> None:
-        self.site, self._column = site, "public_height" if names == PUBLIC else "private_height"
+        self.site = site
+        self._column = "public_height" if names == PUBLIC else "private_height"
         with site.reading() as connection:
             if (state := lake_index.read_state(connection)) is None:
                 raise LedgerError(Code.MIRROR_NOT_READY)
@@ -99,11 +100,11 @@ class Draft:
     def replace(self, day: int, old: Iterable[LakeFile], new: Iterable[LakeFile]) -> None:
         """Changes some files of a day."""
         gone = set(old)
-        self.days[day] = [*(each for each in self.days[day] if each not in gone), *new]
+        self.days[day] = [*(file for file in self.days[day] if file not in gone), *new]
 
     def condemn(self, files: Iterable[LakeFile]) -> None:
         """Records at once that some committed files must be written again."""
-        if marked := {it: it._replace(damaged=True) for it in files if it.revision}:
+        if marked := {file: file._replace(damaged=True) for file in files if file.revision}:
             self.site.commit(Commit(self.state, self.state, [*marked.values()]))
             for old, new in marked.items():
                 self.replace(old.day, [old], [new])
@@ -117,19 +118,23 @@ class Draft:
         merges: bool = False,
     ) -> None:
         """Makes the changes count, if there are any. If it `forgets`, no older snapshot stays."""
-        now_us, summary = self.site.clock_us(), self._summary(height, notes)
+        now_us = self.site.clock_us()
+        summary = self._summary(height, notes)
         revision = max(now_us // 1_000, self.state.revision + 1)
         since_ms = revision + 1 if forgets else (now_us - KEEP_US) // 1_000
         for some in self.days.values():
             some[:] = (
-                it if it.revision else it._replace(revision=revision, height=height) for it in some
+                file if file.revision else file._replace(revision=revision, height=height)
+                for file in some
             )
-        files, metadata = self.files, {}
-        added, kept = [it for it in files if it.revision == revision], {it.digest for it in files}
-        removed = [each for each in self._committed if each.digest not in kept]
+        files = self.files
+        metadata = {}
+        added = [file for file in files if file.revision == revision]
+        kept = {file.digest for file in files}
+        removed = [file for file in self._committed if file.digest not in kept]
         for name, table in self.tables.items():
             own, new, old = (
-                [each for each in some if each.table_name == name]
+                [file for file in some if file.table_name == name]
                 for some in (files, added, removed)
             )
             if new or old or not table.is_current(summary, since_ms):
@@ -141,8 +146,10 @@ class Draft:
             changed: dict[str, Any] = {self._column: height}
             after = self.state._replace(revision=revision, **changed)
             self.site.commit(Commit(self.state, after, added, removed, metadata))
-            self.site.uncommitted.difference_update(each.name for each in added)
-            self.state, self._committed, is_stamped = after, files, False
+            self.site.uncommitted.difference_update(file.name for file in added)
+            self.state = after
+            self._committed = files
+            is_stamped = False
         if not is_stamped:
             ownership.stamp(self.site.store, self.state)
         for table in self.tables.values():
@@ -155,5 +162,5 @@ class Draft:
             if (block := connection.execute(query).first()) is None:
                 raise LedgerError(Code.MIRROR_NOT_READY)
         named = dict(zip(("chain-id", "block-hash", "certified-by"), block, strict=True))
-        named["damaged-files"] = sum(each.damaged for each in self.files)
+        named["damaged-files"] = sum(file.damaged for file in self.files)
         return {f"twinledger.{k}": str(v) for k, v in {"height": height, **named, **notes}.items()}

@@ -47,7 +47,9 @@ class Exporter:
     ) -> None:
         self.errors: list[LedgerError] = []
         self._site = Site(database, folder, open_store(location), self._commit, clock_us, ledger_us)
-        self._location, self._member, self._send = location, member, commit
+        self._location = location
+        self._member = member
+        self._send = commit
         self._state: LakeState | None = None
         self._private: PrivateExport | None = None
         self._unused_since_us: dict[str, dict[str, int]] = {}
@@ -109,7 +111,8 @@ class Exporter:
             link = LakeLink.new(site.folder, location)
             link.save(site.folder)
         if self._private is None or state != self._state:
-            self._private, self._state = PrivateExport(site, self._member, link.secret), state
+            self._private = PrivateExport(site, self._member, link.secret)
+            self._state = state
         if surveys:
             after = after._replace(keeps_versions=site.store.keeps_versions())
         if after != state:
@@ -126,13 +129,16 @@ class Exporter:
         store, uncommitted = self._site.store, self._site.uncommitted
         self._survey_us = now_us = self._site.clock_us()
         for name, table in draft.tables.items():
-            sizes, files = store.sizes(name), [it for it in draft.files if it.table_name == name]
-            if lost := [it for it in files if sizes.get(it.name) != it.size and not it.damaged]:
+            sizes = store.sizes(name)
+            files = [file for file in draft.files if file.table_name == name]
+            if lost := [
+                file for file in files if sizes.get(file.name) != file.size and not file.damaged
+            ]:
                 _logger.warning("%s is lost or altered, so it is written again", lost[0].name)
                 draft.condemn(lost)
             if table.own_files - sizes.keys():
                 draft.tables[name] = Table(store, name, draft.state.lake_id)
-            unused = sizes.keys() - table.own_files - {each.name for each in files}
+            unused = sizes.keys() - table.own_files - {file.name for file in files}
             known = self._unused_since_us.get(name, {})
             since_us = self._unused_since_us[name] = {it: known.get(it, now_us) for it in unused}
             if due := {it for it in unused if it in uncommitted or now_us - since_us[it] > KEEP_US}:

@@ -40,7 +40,9 @@ class PrivateExport:
     """The state that lasts from one draft to the next. Begin anew after a recovery."""
 
     def __init__(self, site: Site, member: MemberName, secret: str) -> None:
-        self._site, self._member, self._secret = site, member, secret
+        self._site = site
+        self._member = member
+        self._secret = secret
         self._folder = site.folder / FOLDER_NAME
         self._names: Names = {}
         self._empty_runs: set[str] = set()
@@ -65,7 +67,8 @@ class PrivateExport:
             )
             if erases:
                 done._replace(mark="").save(self._folder)
-        height, end_s = draft.state.private_height, time.monotonic() + TURN_SECONDS
+        height = draft.state.private_height
+        end_s = time.monotonic() + TURN_SECONDS
         while plan.stale or (plan.lacking and time.monotonic() < end_s):
             if plan.stale and time.monotonic() > end_s:
                 draft.commit(min(height, plan.height), plan.notes)
@@ -75,7 +78,7 @@ class PrivateExport:
         expired = self._expired_files(draft, plan) if has_expired and not erases else set()
         draft.commit(height, plan.notes, forgets=erases or bool(expired))
         if erases or expired:
-            kept = {it.name for it in draft.files}.union(
+            kept = {file.name for file in draft.files}.union(
                 *(table.own_files for table in draft.tables.values())
             )
             # After a mere expiry, running jobs keep the replaced files of all other days.
@@ -90,12 +93,13 @@ class PrivateExport:
 
     def _expired_files(self, draft: Draft, plan: _Plan) -> set[str]:
         """Returns the store's files that count no more, unless their day has surely not expired."""
-        first, result = max(plan.first_days.values()), set[str]()
+        first = max(plan.first_days.values())
+        result = set[str]()
         for table in draft.tables:
             recent = day_folder(table, first), f"{table}/data/:"  # a colon sorts after all digits
             stored = self._site.store.sizes(f"{table}/data")
             result.update(name for name in stored if not recent[0] <= name < recent[1])
-        return result - {each.name for each in draft.files}
+        return result - {file.name for file in draft.files}
 
     def _rows(self) -> AbstractContextManager[PrivateRows]:
         return private_rows(self._site.database, self._site.folder, self._names)
@@ -103,7 +107,9 @@ class PrivateExport:
     def _is_holder(self, rows: PrivateRows) -> bool:
         records = StoredState(rows.connection).scan(COLLECTIONS)
         readers = (Collection.decode(raw).readers for _, raw in records)
-        return paths.exists(self._folder) or any(is_holder(each, self._member) for each in readers)
+        return paths.exists(self._folder) or any(
+            is_holder(reader, self._member) for reader in readers
+        )
 
     def _require_erased(self, rows: PrivateRows, draft: Draft) -> None:
         """Waits at the start, or a mirror from a backup would export what was erased since."""
@@ -117,7 +123,8 @@ class PrivateExport:
         self._awaited_height = 0
 
     def _plan(self, rows: PrivateRows, draft: Draft) -> _Plan:
-        manifest, purge = rows.manifest, self._purge(rows.manifest)
+        manifest = rows.manifest
+        purge = self._purge(rows.manifest)
         report = read_report(manifest, purge.time_us)
         notes = {
             "missing-segments": report.missing_segments,
@@ -125,17 +132,15 @@ class PrivateExport:
             "unconfirmed-days": manifest.value("SELECT count(*) FROM days WHERE is_foreign"),
         }
         height = report.height if self._is_holder(rows) else draft.newest
-        plan, every = (
-            _Plan(height, notes, purge, rows.first_days(purge.time_us), [], []),
-            set[str](),
-        )
+        plan = _Plan(height, notes, purge, rows.first_days(purge.time_us), [], [])
+        every = set[str]()
         own_days = (day for (day,) in manifest.run("SELECT DISTINCT day FROM files"))
         for day in sorted({*own_days, *draft.days}):
             wanted = rows.sources(day, plan.first_days, self._secret).keys()
             every |= wanted
-            if any(each.damaged or each.run not in wanted for each in draft.days[day]):
+            if any(file.damaged or file.run not in wanted for file in draft.days[day]):
                 plan.stale.append(day)
-            elif wanted - {each.run for each in draft.days[day]} - self._empty_runs:
+            elif wanted - {file.run for file in draft.days[day]} - self._empty_runs:
                 plan.lacking.append(day)
         self._empty_runs &= every
         return plan
@@ -146,7 +151,7 @@ class PrivateExport:
         Returns the plan, with a lower height if the own lake is now taking samples in again.
         """
         runs = defaultdict[str, list[LakeFile]](list)
-        damaged = {each.run for each in draft.days[day] if each.damaged}
+        damaged = {lake_file.run for lake_file in draft.days[day] if lake_file.damaged}
         for file in draft.days[day]:
             if file.run not in damaged:
                 runs[file.run].append(file)
@@ -163,7 +168,8 @@ class PrivateExport:
                     runs[run] = []
             for file in draft.upload(encoded):
                 runs[file.run].append(file)
-            before, rows_left = rows_left, sum(wanted[run].file.rows for run in due)
+            before = rows_left
+            rows_left = sum(wanted[run].file.rows for run in due)
             setbacks += before is not None and rows_left >= before
             if setbacks > _ATTEMPTS_MAX:
                 raise LedgerError(Code.LAKE_UNAVAILABLE, "it is slower than the samples arrive")

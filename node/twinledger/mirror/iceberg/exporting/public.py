@@ -32,10 +32,12 @@ def export_public(draft: Draft) -> bool:
         _rebuild(draft, damaged)
         draft.commit(draft.state.public_height, notes)
         return True
-    first, end_s = draft.state.public_height + 1, time.monotonic() + TURN_SECONDS
+    first = draft.state.public_height + 1
+    end_s = time.monotonic() + TURN_SECONDS
     left = range(first, draft.newest + 1)
     samples, left = _batch(draft, left, end_s)
-    height, slots = left.start - 1, defaultdict[int, list[int]](list)
+    height = left.start - 1
+    slots = defaultdict[int, list[int]](list)
     with draft.site.reading() as connection:
         for day, slot in sorted(public_rows.corrected_slots(connection, range(first, height + 1))):
             slots[day].append(slot)
@@ -43,7 +45,8 @@ def export_public(draft: Draft) -> bool:
         _correct(draft, day, some, height)
     _append(draft, samples, height)
     draft.commit(height, notes)
-    end_s, is_late = time.monotonic() + TURN_SECONDS, False
+    end_s = time.monotonic() + TURN_SECONDS
+    is_late = False
     for day in list(draft.days):
         while not is_late and (runs := _runs_to_merge(draft, day)):
             _merge(draft, day, runs)
@@ -69,7 +72,8 @@ def _append(
 ) -> None:
     (samples,) = _at_height(draft, [recorded], height)
     days = pc.divide(samples["time_us"], DAY_US).combine_chunks()
-    order, samples = pc.sort_indices(days), samples.combine_chunks()
+    order = pc.sort_indices(days)
+    samples = samples.combine_chunks()
     runs = pc.run_end_encode(days.take(order))
     spans = pairwise([0, *runs.run_ends.to_pylist()])
     for day, (start, end) in zip(runs.values.to_pylist(), spans, strict=True):
@@ -91,7 +95,9 @@ def _correct(draft: Draft, day: int, slots: list[int], height: int) -> None:
         if bisect_left(slots, file.first_slot) < bisect_left(slots, file.last_slot + 1):
             rows = _at_height(draft, files.read_whole(draft.site.store, file), height)
             new = draft.upload(files.encode(PUBLIC_SAMPLES, day, rows, file.run, divides=False))
-            draft.replace(day, [file], [each._replace(position=file.position) for each in new])
+            draft.replace(
+                day, [file], [lake_file._replace(position=file.position) for lake_file in new]
+            )
     with draft.site.reading() as connection:
         changes = public_rows.corrections(connection, range(height + 1), day)
         encoded = list(files.encode(PUBLIC_CORRECTIONS, day, changes))
@@ -111,8 +117,10 @@ def _blocks_of(draft: Draft, day: int) -> Iterator[tuple[int, int]]:
 def _rebuild(draft: Draft, damaged: list[int]) -> None:
     """Derives the first damaged days from their blocks again, and all that need no other blocks."""
     spans = {span for day in damaged[:_REBUILT_DAYS] for span in _blocks_of(draft, day)}
-    start, end = min(spans, default=(0, 0))[0], max((last for _, last in spans), default=0)
-    days, height = set[int](), draft.state.public_height
+    start = min(spans, default=(0, 0))[0]
+    end = max((last for _, last in spans), default=0)
+    days = set[int]()
+    height = draft.state.public_height
     for day in damaged:
         own = list(_blocks_of(draft, day))
         if all(start <= first and last <= end for first, last in own):
@@ -130,16 +138,18 @@ def _rebuild(draft: Draft, damaged: list[int]) -> None:
 
 def _runs_to_merge(draft: Draft, day: int) -> list[list[LakeFile]]:
     """Returns eight runs of about one size, or the smallest of a day that has been quiet."""
-    samples, by_name = _of_day(draft, day, PUBLIC_SAMPLES), defaultdict[str, list[LakeFile]](list)
-    for file in sorted(samples, key=lambda each: each.position):
+    samples = _of_day(draft, day, PUBLIC_SAMPLES)
+    by_name = defaultdict[str, list[LakeFile]](list)
+    for file in sorted(samples, key=lambda lake_file: lake_file.position):
         by_name[file.run].append(file)
-    runs, tiers = sorted(by_name.values(), key=_rows), defaultdict[int, list[Any]](list)
+    runs = sorted(by_name.values(), key=_rows)
+    tiers = defaultdict[int, list[Any]](list)
     for run in runs:
         tiers[tier := len(f"{max(_rows(run), _SMALL_ROWS):o}")].append(run)
         if len(tiers[tier]) == _FACTOR:
             return tiers[tier]
     quiet_ms = (draft.site.clock_us() - HOUR_US) // 1_000
-    if not runs or any(each.revision > quiet_ms for each in samples):
+    if not runs or any(sample.revision > quiet_ms for sample in samples):
         return []
     if _rows(runs[-1]) > max(_FACTOR * sum(map(_rows, runs[:-1])), _LARGE_ROWS):
         runs.pop()
@@ -148,7 +158,7 @@ def _runs_to_merge(draft: Draft, day: int) -> list[list[LakeFile]]:
 
 def _merge(draft: Draft, day: int, runs: list[list[LakeFile]]) -> None:
     def rows(run: list[LakeFile]) -> Iterator[pa.Table]:
-        groups = chain.from_iterable(files.read_groups(draft.site.store, it) for it in run)
+        groups = chain.from_iterable(files.read_groups(draft.site.store, file) for file in run)
         for group in map(_widened, groups):
             yield from (group[at : at + _MERGE_ROWS] for at in range(0, len(group), _MERGE_ROWS))
 
@@ -166,8 +176,8 @@ def _narrowed(rows: pa.Table) -> pa.Table:
 
 
 def _of_day(draft: Draft, day: int, table_name: str) -> list[LakeFile]:
-    return [each for each in draft.days[day] if each.table_name == table_name]
+    return [file for file in draft.days[day] if file.table_name == table_name]
 
 
 def _rows(run: list[LakeFile]) -> int:
-    return sum(each.row_count for each in run)
+    return sum(file.row_count for file in run)

@@ -41,7 +41,7 @@ def is_discredited(seal: Seal, member: str) -> bool:
 
 def disputes(seal: Seal, member: str) -> bool:
     """Returns whether a member disputes a seal."""
-    return any(member_of(each) == member for each in seal.disputed)
+    return any(member_of(identity) == member for identity in seal.disputed)
 
 
 def may_borrow(work: Work, at: DayId, seal: Seal) -> bool:
@@ -78,7 +78,9 @@ def borrow(work: Work, at: DayId, seal: Seal) -> None:
 
 class _Borrowing:
     def __init__(self, copy: SealCopy) -> None:
-        self._copy, self._work, self._at = copy, copy.work, copy.at
+        self._copy = copy
+        self._work = copy.work
+        self._at = copy.at
         manifest, count = copy.work.store.manifest, copy.seal.segments
         query = f"SELECT number, height, version FROM segments WHERE {OF_DAY} AND number <= ?"
         segments = manifest.run(query, *copy.at, count)
@@ -86,9 +88,10 @@ class _Borrowing:
         self._entry = lru_cache(_ENTRIES_CACHED)(partial(manifest.entry, copy.at))
         self._missing = manifest.omissions(copy.at, "segment <= ? AND code = ?", count, MISSING)
         self._absent = [
-            it.segment
-            for it in self._missing
-            if (it.first_key, it.last_key) == key_range(self._entry(it.segment).root)
+            omission.segment
+            for omission in self._missing
+            if (omission.first_key, omission.last_key)
+            == key_range(self._entry(omission.segment).root)
         ]
         whole = [number for number, _, version in segments if not version] + self._absent
         self._wanted = by_segment(self._missing) | dict.fromkeys(whole, EVERYTHING)
@@ -97,7 +100,8 @@ class _Borrowing:
         self._judge = Judge(copy.at.collection)
         self._omissions: list[Omission] = []
         self._corrections: list[File] = []
-        self._sealer, self._weight = member_of(copy.seal.sealer), 0
+        self._sealer = member_of(copy.seal.sealer)
+        self._weight = 0
         self._room_bytes = None
         if self._is_foreign:  # the own member has vouched only for what fitted into a lake
             self._room_bytes = copy.work.quotas.room_bytes(self._sealer, copy.work.now_us)
@@ -115,10 +119,15 @@ class _Borrowing:
                 self._weight += table.nbytes
                 yield table
 
-        return self._work.store.write(kind, self._at, weighed(), lambda it: self._use_room(it.size))
+        return self._work.store.write(
+            kind, self._at, weighed(), lambda file: self._use_room(file.size)
+        )
 
     def run(self) -> None:
-        work, at, store, seal = self._work, self._at, self._work.store, self._copy.seal
+        work = self._work
+        at = self._at
+        store = self._work.store
+        seal = self._copy.seal
         self._use_room(0)
         files = self._write(Kind.SAMPLES, self._tables())
         omissions = {number: list[Omission]() for number in self._wanted}
@@ -131,16 +140,16 @@ class _Borrowing:
         whole, parts = self._lent(by_segment(each for each in clipped if each.code == MISSING))
         lent = by_segment(parts) | dict.fromkeys(whole, EVERYTHING)
         self._require_within(lent, files + self._corrections)
-        for each in clipped:
-            if each.code == MISSING or (
-                each.segment in lent and any(lent[each.segment].clip(each))
+        for omission in clipped:
+            if omission.code == MISSING or (
+                omission.segment in lent and any(lent[omission.segment].clip(omission))
             ):
-                omissions[each.segment].append(each)
+                omissions[omission.segment].append(omission)
         left_out = sorted(each for group in omissions.values() for each in group)
         if not (files or self._corrections) and left_out == sorted(self._missing):
             return
         totals = [
-            new for it in work.paced(files) for new in figures.write_totals(store, at, [], [it])
+            new for file in work.paced(files) for new in figures.write_totals(store, at, [], [file])
         ]
         with store.manifest.transaction():
             store.replace([], files + self._corrections + totals)
@@ -157,13 +166,21 @@ class _Borrowing:
     def _lent(self, lacking: dict[int, Ranges]) -> tuple[list[int], list[Omission]]:
         """Returns the whole segments, and the parts of others, that are wanted and in the seal."""
         whole = [number for number, keys in self._wanted.items() if keys is EVERYTHING]
-        wanted = [each for each in self._missing if self._wanted[each.segment] is not EVERYTHING]
+        wanted = [
+            omission
+            for omission in self._missing
+            if self._wanted[omission.segment] is not EVERYTHING
+        ]
         entries = map(self._entry, lacking.keys() & whole)
-        wanted += (Omission.of_node(it, Code.CONTENT_UNAVAILABLE, it.root) for it in entries)
+        wanted += (
+            Omission.of_node(entry, Code.CONTENT_UNAVAILABLE, entry.root) for entry in entries
+        )
         parts = [
-            it._replace(first_key=first, last_key=last)
-            for it in wanted
-            for first, last in lacking.get(it.segment, NOTHING).outside(it.first_key, it.last_key)
+            omission._replace(first_key=first, last_key=last)
+            for omission in wanted
+            for first, last in lacking.get(omission.segment, NOTHING).outside(
+                omission.first_key, omission.last_key
+            )
         ]
         return [each for each in whole if each not in lacking], parts
 
@@ -181,16 +198,18 @@ class _Borrowing:
     def _tables(self) -> Iterator[pa.Table]:
         for leaves in self._copy.pages():
             self._copy.add_omissions(leaves, self._omissions)
-            hours = [it for it in leaves if it.key != MISSING_KEY and it.key & PART_MASK < HOURS]
+            hours = [
+                leaf for leaf in leaves if leaf.key != MISSING_KEY and leaf.key & PART_MASK < HOURS
+            ]
             with self._work.state() as state:
                 if not (all(map(self._is_well_formed, hours)) and self._count(state, hours)):
                     raise bad_segment("the seal has samples that cannot count")
             if not self._wants_all:
-                hours = [part_of(each, self._wanted, inside=True) for each in hours]
-            if any(each.notes for each in hours):
+                hours = [part_of(hour, self._wanted, inside=True) for hour in hours]
+            if any(hour.notes for hour in hours):
                 table = rows.correction_table(hours, self._heights)
                 self._corrections += self._write(Kind.CORRECTIONS, [table])
-            if any(each.values for each in hours):
+            if any(hour.values for hour in hours):
                 yield rows.sample_table(hours, self._heights)
 
     def _is_well_formed(self, leaf: Leaf) -> bool:
@@ -198,10 +217,10 @@ class _Borrowing:
             notes = list(map(SealedCorrection.read, leaf.notes))
         except LedgerError:
             return False
-        for numbers in (leaf.segments, [each.segment for each in notes]):
+        for numbers in (leaf.segments, [note.segment for note in notes]):
             if numbers != sorted(numbers) or not self._heights.keys() >= set(numbers):
                 return False
-        times_us = leaf.times_us + [each.change.time_us for each in notes]
+        times_us = leaf.times_us + [note.change.time_us for note in notes]
         hour = self._at.day * HOURS + (leaf.key & PART_MASK)
         is_within = bool(times_us) and min(times_us) // HOUR_US == hour == max(times_us) // HOUR_US
         return is_within and len(leaf.segments) == len(leaf.values)
@@ -209,7 +228,7 @@ class _Borrowing:
     def _count(self, state: StateView, hours: list[Leaf]) -> bool:
         """Returns whether leaves are of this collection, and pass the judge if nobody here did."""
         if not self._is_foreign:
-            named = [find_binding(state, slot) for slot in {slot_of(each.key) for each in hours}]
+            named = [find_binding(state, slot) for slot in {slot_of(hour.key) for hour in hours}]
             return all(it and it[2].collection == self._at.collection for it in named)
         segments = defaultdict[int, list[Leaf]](list)
         for leaf in hours:

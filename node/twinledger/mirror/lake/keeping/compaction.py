@@ -18,7 +18,7 @@ _QUICK_ROWS: Final = 1 << 20
 
 def compact_quickly(work: Work, at: DayId) -> None:
     """Keeps the newest files few, and their totals ready. It never pauses."""
-    fresh = [it for it in work.store.manifest.files_of(Kind.SAMPLES, at) if not it.is_summed]
+    fresh = [file for file in work.store.manifest.files_of(Kind.SAMPLES, at) if not file.is_summed]
     if len(fresh) >= _FACTOR or _rows(fresh) > _QUICK_ROWS:
         _sum(work, at)
     if 0 < _rows(files := _crowded_tier(work, at)) <= _QUICK_ROWS:
@@ -60,7 +60,7 @@ def sum_spans(work: Work, at: DayId) -> None:
 
 
 def _rows(files: list[File]) -> int:
-    return sum(each.rows for each in files)
+    return sum(file.rows for file in files)
 
 
 def _free_runs(work: Work, at: DayId) -> list[list[File]]:
@@ -78,7 +78,7 @@ def _crowded_tier(work: Work, at: DayId) -> list[File]:
 
 def _sum(work: Work, at: DayId) -> None:
     manifest = work.store.manifest
-    if not all(each.is_summed for each in manifest.files_of(Kind.SAMPLES, at)):
+    if not all(file.is_summed for file in manifest.files_of(Kind.SAMPLES, at)):
         with manifest.transaction():
             figures.sum_day(work.store, at)
 

@@ -19,7 +19,8 @@ def erase_hidden(work: Work, *, may_pause: bool = True) -> None:
     """Rewrites every file that has a slot which is hidden now."""
     manifest = work.store.manifest
     for (collection,) in manifest.run("SELECT DISTINCT collection FROM hidden WHERE NOT is_gone"):
-        slots, last_id = manifest.hidden(collection, "NOT is_gone"), 0
+        slots = manifest.hidden(collection, "NOT is_gone")
+        last_id = 0
         # A compaction during a pause moves rows only to a file with a greater id.
         near = (
             "id > ? AND collection = ? AND last_slot >= ? AND first_slot <= ? ORDER BY id LIMIT 1"
@@ -52,7 +53,8 @@ def _erase_in(work: Work, file: File, slots: list[int]) -> None:
 
 def _forget_omissions(work: Work, collection: str) -> None:
     """Stops asking for leaves that were missing only because the node had erased them first."""
-    manifest, slot = work.store.manifest, f"first_key & {~PART_MASK}"
+    manifest = work.store.manifest
+    slot = f"first_key & {~PART_MASK}"
     erased = f"""FROM omissions WHERE collection = ? AND {slot} = last_key & {~PART_MASK}
         AND {slot} IN (SELECT slot FROM hidden WHERE collection = ?)"""
     segments = manifest.run(f"SELECT DISTINCT day, segment {erased}", collection, collection)
@@ -64,7 +66,7 @@ def _forget_omissions(work: Work, collection: str) -> None:
             manifest.run(query, *at, number)
         work.changed.add(at)
     days = {DayId(collection, day) for day, _ in segments}
-    work.failures = {job: it for job, it in work.failures.items() if job[1] not in days}
+    work.failures = {job: failure for job, failure in work.failures.items() if job[1] not in days}
 
 
 def expire(work: Work) -> None:
@@ -90,7 +92,9 @@ def retake(work: Work, days: Mapping[DayId, int]) -> None:
 @contextmanager
 def recounting(work: Work, days: Collection[DayId]) -> Iterator[None]:
     """Derives totals and the targets of corrections anew, once some days have lost rows."""
-    store, manifest, changed = work.store, work.store.manifest, set(days)
+    store = work.store
+    manifest = work.store.manifest
+    changed = set(days)
     for file in (it for at in days for it in manifest.files_of(Kind.CORRECTIONS, at)):
         # The totals of an earlier binding may have had these corrections.
         earlier = "kind = ? AND day = ? AND first_slot < ?", Kind.SAMPLES, file.day, file.last_slot
@@ -121,14 +125,15 @@ def keep_rows(
 def _shorten(work: Work, at: DayId, segments: int) -> None:
     """Drops all that came after a day's first segments."""
     manifest = work.store.manifest
-    last, height = ints([segments])[0], manifest.entry(at, segments).origin.height
+    last = ints([segments])[0]
+    height = manifest.entry(at, segments).origin.height
     keep_rows(work, at, lambda it: it.filter(pc.less_equal(it["segment"], last)), height)
     numbers = {"segments": "number", "omissions": "segment", "loans": "first_segment"}
     for table, column in numbers.items():
         manifest.run(f"DELETE FROM {table} WHERE {OF_DAY} AND {column} > ?", *at, segments)
     query = f"UPDATE loans SET last_segment = min(last_segment, ?) WHERE {OF_DAY}"
     manifest.run(query, segments, *at)
-    is_foreign = any(each.is_foreign for each in manifest.loans(at))
+    is_foreign = any(loan.is_foreign for loan in manifest.loans(at))
     digest = manifest.digest(at, segments)
     manifest.set_day(at, segments=segments, digest=digest, is_foreign=is_foreign)
 

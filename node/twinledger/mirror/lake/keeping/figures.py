@@ -41,7 +41,8 @@ def apply_corrections(work: Work, day: int, samples: list[File], corrections: li
         SEMI JOIN (SELECT {_MOMENT} FROM {every}) {_AT_MOMENT})"""
     touched = f"(FROM {every} SEMI JOIN {moments} {_AT_MOMENT})"
     parts = -(-store.rows(f"SELECT count(*) FROM {touched}")[0][0] // _PART_ROWS)
-    matched, slots = defaultdict[DayId, list[File]](list), defaultdict[DayId, set[int]](set)
+    matched = defaultdict[DayId, list[File]](list)
+    slots = defaultdict[DayId, set[int]](set)
     for part in range(parts):
         some = f"(FROM {touched} WHERE hash(slot >> {SERIES_SHIFT}, time_us) % {parts} = {part})"
         for at, rows in _match_part(work, day, some, slots).items():
@@ -59,10 +60,12 @@ def _match_part(
     work: Work, day: int, query: str, slots: dict[DayId, set[int]]
 ) -> dict[DayId, list[Any]]:
     """Returns some corrections with their targets, and adds the slots that may have changed."""
-    store, result = work.store, defaultdict[DayId, list[Any]](list)
+    store = work.store
+    result = defaultdict[DayId, list[Any]](list)
     if not (corrections := store.rows(f"FROM {query} ORDER BY {ORDER}")):
         return result
-    first, last = corrections[0][0] >> SERIES_SHIFT << SERIES_SHIFT, corrections[-1][0]
+    first = corrections[0][0] >> SERIES_SHIFT << SERIES_SHIFT
+    last = corrections[-1][0]
     near = "kind = ? AND day = ? AND last_slot >= ? AND first_slot <= ?"
     files = store.manifest.files(near, Kind.SAMPLES, day, first, last)
     recorded = store.scan(Kind.SAMPLES, files, f"slot BETWEEN {first} AND {last}")
@@ -115,7 +118,8 @@ def write_totals(
 
 def sum_day(store: Store, at: DayId, recounted: Sequence[int] = ()) -> None:
     """Adds a day's new samples to its totals, and counts some ascending slots afresh."""
-    manifest, chosen = store.manifest, among("slot", recounted)
+    manifest = store.manifest
+    chosen = among("slot", recounted)
     files = manifest.files_of(Kind.SAMPLES, at)
     fresh = [each for each in files if not each.is_summed]
     samples = store.scan(Kind.SAMPLES, fresh, f"NOT {chosen}")
@@ -130,8 +134,8 @@ def sum_day(store: Store, at: DayId, recounted: Sequence[int] = ()) -> None:
     earlier = store.scan(Kind.TOTALS, manifest.files_of(Kind.TOTALS, at), f"NOT {chosen}")
     new = store.write_query(Kind.TOTALS, at, f"FROM {summed(earlier, samples)} ORDER BY slot")
     store.replace(totals_with(store, at), new)
-    for each in fresh:
-        manifest.run("UPDATE files SET is_summed = 1 WHERE id = ?", each.id)
+    for file in fresh:
+        manifest.run("UPDATE files SET is_summed = 1 WHERE id = ?", file.id)
 
 
 def totals_with(store: Store, at: DayId) -> list[File]:
@@ -148,6 +152,6 @@ def sum_span(store: Store, start: DayId, span: int) -> None:
         return
     condition = "kind = ? AND collection = ? AND day BETWEEN ? AND ? AND last_day <= ?"
     files = widest(store.manifest.files(condition, Kind.TOTALS, *start, last, last))
-    if len({each.run for each in files}) > 1:
+    if len({file.run for file in files}) > 1:
         new = write_totals(store, start, files, [])
-        store.replace([], [each._replace(last_day=last) for each in new])
+        store.replace([], [file._replace(last_day=last) for file in new])

@@ -58,7 +58,7 @@ class Ranges:
     """The keys of one segment that some omissions stand for."""
 
     def __init__(self, omissions: Iterable[Omission]) -> None:
-        spans = sorted((each.first_key, each.last_key) for each in omissions)
+        spans = sorted((omission.first_key, omission.last_key) for omission in omissions)
         self._firsts = [first for first, _ in spans]
         self._lasts = list(accumulate((last for _, last in spans), max))
 
@@ -78,10 +78,8 @@ class Ranges:
 
     def clip(self, it: Omission) -> Iterator[Omission]:
         """Yields the parts of an omission that lie within them; a slot's refusal stays whole."""
-        start, end = (
-            bisect_right(self._lasts, it.first_key - 1),
-            bisect_right(self._firsts, it.last_key),
-        )
+        start = bisect_right(self._lasts, it.first_key - 1)
+        end = bisect_right(self._firsts, it.last_key)
         if start < end and it.code != MISSING and slot_of(it.first_key) == slot_of(it.last_key):
             yield it
             return
@@ -106,8 +104,8 @@ def note_taken(work: Work, at: DayId, omissions: dict[int, list[Omission]]) -> N
     for number, left_out in omissions.items():
         query = f"DELETE FROM omissions WHERE {OF_DAY} AND segment = ? AND code = ?"
         manifest.run(query, *at, number, MISSING)
-        for each in left_out:
-            manifest.insert("omissions", (*at, *each))
+        for omission in left_out:
+            manifest.insert("omissions", (*at, *omission))
         where = f"WHERE {OF_DAY} AND number = ?"
         manifest.run(f"UPDATE segments SET version = ? {where}", version, *at, number)
         if any(each.code == MISSING for each in left_out) or manifest.foreign_parts(at, number):
@@ -119,7 +117,8 @@ def note_taken(work: Work, at: DayId, omissions: dict[int, list[Omission]]) -> N
 
 def retry_later(work: Work, at: DayId, number: int, now_us: int) -> None:
     """Asks for a segment again after a quarter of the time for which it has been missing."""
-    manifest, where = work.store.manifest, f"WHERE {OF_DAY} AND number = ?"
+    manifest = work.store.manifest
+    where = f"WHERE {OF_DAY} AND number = ?"
     if manifest.is_repeat(at, number):  # it has not been asked for, and will not be
         manifest.run(f"UPDATE segments SET retry_us = NULL {where}", *at, number)
         return
@@ -155,12 +154,15 @@ class Intake:
 
     def run(self) -> bool:
         """Takes in for about a second at most; returns whether any call has ended."""
-        work, batches, size = self._work, dict[DayId, _Batch](), 0
-        queue, end_s = self._queue(), time.monotonic() + _ROUND_SECONDS
+        work = self._work
+        batches = dict[DayId, _Batch]()
+        size = 0
+        queue = self._queue()
+        end_s = time.monotonic() + _ROUND_SECONDS
         while time.monotonic() < end_s and size < _ROUND_BYTES:
             seconds = WAIT_SECONDS if self._start_calls(queue) or batches else 0
             done = wait(self._calls, seconds, FIRST_COMPLETED).done if self._calls else ()
-            if (call := next((each for each in self._calls if each in done), None)) is None:
+            if (call := next((future for future in self._calls if future in done), None)) is None:
                 break
             at, entry, _ = self._calls.pop(call)
             if at not in batches:
@@ -178,8 +180,11 @@ class Intake:
 
         After about a second, it leaves the rest as arrived.
         """
-        work, batch = self._work, _Batch(set(self._manifest.hidden(at.collection)), drop=drop)
-        left, size, end_s = sorted(arrived), 0, time.monotonic() + _ROUND_SECONDS
+        work = self._work
+        batch = _Batch(set(self._manifest.hidden(at.collection)), drop=drop)
+        left = sorted(arrived)
+        size = 0
+        end_s = time.monotonic() + _ROUND_SECONDS
         while left and time.monotonic() < end_s and size < _ROUND_BYTES:
             entry = self._manifest.entry(at, left.pop())
             size += self._take(at, entry, self._fetch(at, entry), batch)
@@ -196,7 +201,8 @@ class Intake:
         return has_waited and at != work.borrowed
 
     def _queue(self) -> list[tuple[DayId, SegmentEntry, str]]:
-        queue, manifest = list[tuple[DayId, SegmentEntry, str]](), self._manifest
+        queue = list[tuple[DayId, SegmentEntry, str]]()
+        manifest = self._manifest
         running = {(at, entry.number) for at, entry, _ in self._calls.values()}
         retries = manifest.run(f"{_RETRIES} LIMIT {_LISTED_MAX // 4}", self._work.now_us)
         for position, (collection, day, number) in enumerate(retries + manifest.run(_WAITING)):
@@ -208,7 +214,8 @@ class Intake:
         return queue
 
     def _start_calls(self, queue: list[tuple[DayId, SegmentEntry, str]]) -> bool:
-        turns, before = [turn for _, _, turn in self._calls.values()], len(queue)
+        turns = [turn for _, _, turn in self._calls.values()]
+        before = len(queue)
         for item in list(queue):
             at, entry, turn = item
             has_room = turns.count(turn) < (_OF_AUTHOR_MAX if turn else _RETRIES_MAX)
@@ -244,16 +251,17 @@ class Intake:
         if version and file is not None and self._ends_loan(at, number, file, missing, is_final):
             work.arrived.setdefault(at, set()).add(number)  # better than another member's seal
             work.changed.add(at)
-        wanted, tables = Ranges(missing) if version else EVERYTHING, list[pa.Table]()
+        wanted = Ranges(missing) if version else EVERYTHING
+        tables = list[pa.Table]()
         if file is not None:
             try:
                 tables, omissions = self._judge(at, entry, (file, fault), wanted, batch.hidden)
             except (ArithmeticError, LookupError, RecursionError, TypeError, ValueError) as error:
                 _logger.warning("cannot read a segment: %s", without_values(error).summary)
                 omissions = [Omission.of_node(entry, Code.CONTENT_UNAVAILABLE, entry.root)]
-        omissions = [part for each in omissions for part in wanted.clip(each)]
-        omissions = [each for each in omissions if not is_hidden(each, batch.hidden)]
-        if batch.drop and any(each.code == MISSING for each in omissions):
+        omissions = [part for omission in omissions for part in wanted.clip(omission)]
+        omissions = [omission for omission in omissions if not is_hidden(omission, batch.hidden)]
+        if batch.drop and any(omission.code == MISSING for omission in omissions):
             return 0
         if version and not tables and sorted(omissions) == sorted(missing):
             retry_later(work, at, number, work.now_us)
@@ -263,7 +271,7 @@ class Intake:
         (batch.corrections if entry.corrects else batch.samples).extend(tables)
         batch.omissions[number] = omissions
         batch.has_late_bytes |= bool(version)
-        weight = sum(each.nbytes for each in tables)
+        weight = sum(table.nbytes for table in tables)
         batch.charges.append((member_of(entry.origin.authors[0]), weight, len(omissions)))
         return weight + len(omissions) * _OMISSION_WEIGHT
 
@@ -293,17 +301,20 @@ class Intake:
         heights = {entry.number: entry.origin.height}
         for chunk, unreadable in _chunks(file):
             omissions += [Omission.of_node(entry, fault, node) for node in unreadable]
-            leaves = [it for it in chunk if slot_of(it.key) not in hidden] if hidden else chunk
+            leaves = (
+                [leaf for leaf in chunk if slot_of(leaf.key) not in hidden] if hidden else chunk
+            )
             if wanted is not EVERYTHING:
-                leaves = [it for it in leaves if wanted.covers(it.key, it.key)]
+                leaves = [leaf for leaf in leaves if wanted.covers(leaf.key, leaf.key)]
             with self._work.state() as state:
                 counted, refused = judge.leaves(state, at.day, entry, leaves)
             # A blank in the author's own file never arrives.
             omissions += (
-                it._replace(code=fault.value) if it.code == MISSING else it for it in refused
+                omission._replace(code=fault.value) if omission.code == MISSING else omission
+                for omission in refused
             )
             if counted and entry.corrects:
-                sealed = [as_sealed(each, entry) for each in counted]
+                sealed = [as_sealed(leaf, entry) for leaf in counted]
                 tables.append(rows.correction_table(sealed, heights))
             elif counted:
                 tables.append(rows.sample_table(counted, heights, entry.number))
@@ -318,7 +329,7 @@ class Intake:
         with self._manifest.transaction():
             if batch.drop:
                 batch.drop({*batch.omissions})
-            store.replace([], [each._replace(is_summed=False) for each in files] + corrections)
+            store.replace([], [file._replace(is_summed=False) for file in files] + corrections)
             figures.apply_corrections(self._work, at.day, files, corrections)
             note_taken(self._work, at, batch.omissions)
             for charge in batch.charges:
@@ -329,12 +340,15 @@ class Intake:
 
 def _summarized(omissions: list[Omission], is_original: bool) -> list[Omission]:
     """Returns one omission for each code. What another copy may yet bring stays exact."""
-    exact, by_code = [], defaultdict[str, list[Omission]](list)
-    for each in omissions:
-        if each.code == MISSING and not is_original:
-            exact.append(each)
+    exact = []
+    by_code = defaultdict[str, list[Omission]](list)
+    for omission in omissions:
+        if omission.code == MISSING and not is_original:
+            exact.append(omission)
         else:
-            by_code[Code.BAD_SEGMENT.value if each.code == MISSING else each.code].append(each)
+            by_code[Code.BAD_SEGMENT.value if omission.code == MISSING else omission.code].append(
+                omission
+            )
     for code, group in by_code.items():
         keys = min(it.first_key for it in group), max(it.last_key for it in group)
         hours = reduce(or_, (it.hours for it in group), SUMMARIZED)
@@ -367,7 +381,9 @@ def _has_a_leaf(file: SegmentFile, keys: Ranges) -> bool:
 
 def _chunks(file: SegmentFile) -> Iterator[tuple[list[Leaf], list[bytes]]]:
     """Yields the leaves of some pages at a time, with the nodes of those that cannot be read."""
-    leaves, unreadable, weight = list[Leaf](), list[bytes](), 0
+    leaves = list[Leaf]()
+    unreadable = list[bytes]()
+    weight = 0
     for row, (node, page) in zip(file.rows, file.pages(), strict=True):
         if page is None:
             unreadable.append(node)
@@ -375,6 +391,8 @@ def _chunks(file: SegmentFile) -> Iterator[tuple[list[Leaf], list[bytes]]]:
             leaves += page.leaves
         if (weight := weight + row.samples + row.leaves + row.expanded // 16) >= _CHUNK_SAMPLES:
             yield leaves, unreadable
-            leaves, unreadable, weight = [], [], 0
+            leaves = []
+            unreadable = []
+            weight = 0
     if weight:
         yield leaves, unreadable

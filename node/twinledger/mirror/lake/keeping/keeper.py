@@ -53,13 +53,17 @@ class Keeper:
             LedgerError: DATABASE_FOREIGN for another member's lake, or DATABASE_NEWER.
         """
         store = Store(folder)
-        self._manifest, self._announce, head = store.manifest, announce, store.manifest.head
+        self._manifest = store.manifest
+        self._announce = announce
+        head = store.manifest.head
         if head.member not in ("", member_of(identity)):
             store.close()
             raise LedgerError(Code.DATABASE_FOREIGN, f"{folder} has the samples of {head.member}")
         quotas = Quotas(store.manifest, member_of(identity), quota_bytes)
         self.work = Work(store, quotas, database, caller, identity, clock_us, self._pause, head)
-        self._report, self._report_s, self._urgent_s = LakeReport(), 0.0, 0.0
+        self._report = LakeReport()
+        self._report_s = 0.0
+        self._urgent_s = 0.0
         self._is_astray = False
         self._begin()
 
@@ -145,7 +149,7 @@ class Keeper:
     def _erase(self) -> None:
         """Erases, and tells the node: after each change of a collection, and once a minute."""
         work, height = self.work, self._survey.height
-        revisions = sum(each.revision for each in work.collections.values())
+        revisions = sum(collection.revision for collection in work.collections.values())
         occasion = revisions, work.now_us // _REVISIT_US, Purge.load(work.store.folder)
         if (occasion == self._confirmed and not self._owed) or not work.may_try("erase"):
             return
@@ -167,7 +171,8 @@ class Keeper:
                 if work.expiry_us // DAY_US == done_us // DAY_US:
                     break
             is_paid = owed or everywhere == erased
-            self._confirmed, self._owed = occasion, None if is_paid else erased
+            self._confirmed = occasion
+            self._owed = None if is_paid else erased
 
     def _in_episodes(self, erased: tuple[int, int]) -> tuple[int, int]:
         """Lowers a height and a time to those that the private episodes have followed."""
@@ -191,7 +196,8 @@ class Keeper:
         return self._purged_height, min(time_us, purge.time_us)
 
     def _attend_days(self) -> bool:
-        work, end_s = self.work, time.monotonic() + _TURN_SECONDS
+        work = self.work
+        end_s = time.monotonic() + _TURN_SECONDS
         request = SealRequest.load(work.store.folder.parent)
         if request != self._sealing.request and request.height <= self._manifest.head.height:
             self._sealing.request, self._due_us = request, dict.fromkeys(self._due_us, 0)
@@ -217,20 +223,23 @@ class Keeper:
         if at in self._changed_us and work.may_try("compact", at):
             with work.attempt("compact", at):
                 compaction.compact(work, at)
-                row, changed_us = self._manifest.day(at), self._changed_us[at]
+                row = self._manifest.day(at)
+                changed_us = self._changed_us[at]
                 is_quiet = work.now_us - changed_us >= QUIET_US
                 if is_quiet or row.sealed == row.segments:
                     compaction.settle(work, at)
                 if is_quiet and self._changed_us[at] == changed_us:
                     compaction.sum_spans(work, at)
                     del self._changed_us[at]
-        delays_us = [it.delay_us for (_, day), it in work.failures.items() if day == at]
+        delays_us = [failure.delay_us for (_, day), failure in work.failures.items() if day == at]
         if is_open or delays_us:
             return work.now_us + min([_REVISIT_US, *delays_us])
         return self._changed_us[at] + QUIET_US if at in self._changed_us else None
 
     def _tell(self) -> None:
-        work, began_s, head = self.work, time.monotonic(), self._manifest.head
+        work = self.work
+        began_s = time.monotonic()
+        head = self._manifest.head
         if began_s >= self._report_s:
             self._report = read_report(self._manifest, work.now_us)
             self._report_s = began_s + _REPORT_REST_FACTOR * (time.monotonic() - began_s)

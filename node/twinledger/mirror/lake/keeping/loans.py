@@ -39,13 +39,14 @@ def note(
 ) -> None:
     """Notes that some whole segments, and some parts of others, come from a seal."""
     spans = _spans(whole)
-    spans += ([it.segment, it.segment, it.first_key, it.last_key] for it in parts)
-    manifest, source = (
-        work.store.manifest,
-        (seal.number, seal.root, work.member not in seal.vouchers),
+    spans += (
+        [omission.segment, omission.segment, omission.first_key, omission.last_key]
+        for omission in parts
     )
-    for each in spans:
-        manifest.insert("loans", (*at, *source, *each))
+    manifest = work.store.manifest
+    source = (seal.number, seal.root, work.member not in seal.vouchers)
+    for span in spans:
+        manifest.insert("loans", (*at, *source, *span))
     _sum_up(work, at, seal.number)
 
 
@@ -82,13 +83,13 @@ def _release(work: Work, at: DayId, segments: set[int]) -> None:
     rows = manifest.run(f"SELECT * FROM loans WHERE {OF_DAY}", *at)
     manifest.run(f"DELETE FROM loans WHERE {OF_DAY}", *at)
     for *source, first, last, first_key, last_key in rows:
-        for each in _spans({*range(first, last + 1)} - segments):
-            manifest.insert("loans", (*source, *each[:2], first_key, last_key))
+        for span in _spans({*range(first, last + 1)} - segments):
+            manifest.insert("loans", (*source, *span[:2], first_key, last_key))
     _sum_up(work, at, manifest.day(at).source_seal)
 
 
 def _sum_up(work: Work, at: DayId, source_seal: int) -> None:
-    is_foreign = any(each.is_foreign for each in work.store.manifest.loans(at))
+    is_foreign = any(loan.is_foreign for loan in work.store.manifest.loans(at))
     work.store.manifest.set_day(at, source_seal=source_seal, is_foreign=is_foreign)
 
 
@@ -103,11 +104,12 @@ def move(work: Work, at: DayId, loan: Loan, seal: Seal | None) -> None:
 
 def is_in(work: Work, at: DayId, loan: Loan, seal: Seal) -> bool:
     """Returns whether a seal is well-formed and has all of a loan. Raises as `fetched` does."""
-    manifest, omissions = work.store.manifest, list[Omission]()
+    manifest = work.store.manifest
+    omissions = list[Omission]()
     with suppress_codes(Code.BAD_SEGMENT), fetched(work, at, seal) as copy:
         for leaves in copy.pages():
             copy.add_omissions(leaves, omissions)
-        lacking = by_segment(each for each in omissions if each.code == MISSING)
+        lacking = by_segment(omission for omission in omissions if omission.code == MISSING)
         return all(
             list(lacking[number].outside(least, most)) == [(least, most)]
             for first, last, least, most in manifest.run(_SPANS, *at, loan.seal, loan.root)
@@ -122,7 +124,8 @@ def give_back(work: Work, at: DayId, loan: Loan, *, may_return: bool) -> None:
 
     With `may_return`, that seal remains the day's source for the segments that do not come.
     """
-    manifest, its_id = work.store.manifest, (*at, loan.seal, loan.root)
+    manifest = work.store.manifest
+    its_id = (*at, loan.seal, loan.root)
     with manifest.transaction():
         _drop(work, at, manifest.run(_SPANS, *its_id))
         manifest.run(f"DELETE FROM loans WHERE {_OF_LOAN}", *its_id)
@@ -131,7 +134,8 @@ def give_back(work: Work, at: DayId, loan: Loan, *, may_return: bool) -> None:
 
 def _drop(work: Work, at: DayId, spans: Iterable[Sequence[int]]) -> None:
     manifest = work.store.manifest
-    whole, parts = list[int](), defaultdict[int, list[Omission]](list)
+    whole = list[int]()
+    parts = defaultdict[int, list[Omission]](list)
     with erasing.recounting(work, [at]):
         for first, last, *keys in spans:
             _forget_omissions(work, at, (first, last), keys)
@@ -142,10 +146,12 @@ def _drop(work: Work, at: DayId, spans: Iterable[Sequence[int]]) -> None:
                 author = entry.origin.authors[0]
                 parts[first].append(Omission(first, author, MISSING, keys[0], keys[1], entry.hours))
         hidden = set(manifest.hidden(at.collection))
-        for each in (it for group in parts.values() for it in group if not is_hidden(it, hidden)):
-            manifest.insert("omissions", (*at, *each))
+        for omission in (
+            it for group in parts.values() for it in group if not is_hidden(it, hidden)
+        ):
+            manifest.insert("omissions", (*at, *omission))
             query = f"UPDATE segments SET missed_us = NULL, retry_us = ? WHERE {OF_DAY}"
-            manifest.run(f"{query} AND number = ?", work.now_us, *at, each.segment)
+            manifest.run(f"{query} AND number = ?", work.now_us, *at, omission.segment)
         for number in parts:  # pieces would split the refusal of a whole segment
             missing = Ranges(manifest.omissions(at, "segment = ? AND code = ?", number, MISSING))
             if not any(missing.outside(*key_range(manifest.entry(at, number).root))):

@@ -27,7 +27,8 @@ class _Mirror:
     """The child's end of the socket."""
 
     def __init__(self, connection: socket.socket) -> None:
-        self._socket, self._input = connection, connection.makefile("rb")
+        self._socket = connection
+        self._input = connection.makefile("rb")
         self._calls: dict[int, Future[Any]] = {}
         self._numbers = count()
         self._news: News | None = None
@@ -70,7 +71,8 @@ def _keep(mirror: _Mirror) -> NoReturn:
     with lake_errors(folder):
         folder.mkdir(mode=0o700, exist_ok=True)
         with platform.locked(folder):  # the child of a killed mirror may not have ended yet
-            database, clock = Database.open(url), LedgerClock(folder.parent)
+            database = Database.open(url)
+            clock = LedgerClock(folder.parent)
             keeper = Keeper(
                 folder, database, identity, mirror.call, mirror.announce, clock.now_us, quota_bytes
             )

@@ -42,7 +42,8 @@ _MARK_DAYS: Final = f"""INSERT INTO omissions
 
 def follow_other_chain(work: Work) -> None:
     """Keeps all that is still the ledger's. If it is interrupted, it can begin again."""
-    manifest, work.seen = work.store.manifest, Head()
+    manifest = work.store.manifest
+    work.seen = Head()
     with work.reading() as connection:
         days = map(DayId._make, manifest.run("SELECT collection, day FROM days"))
         common = {at: _common_segments(work, connection, at) for at in days}
@@ -62,7 +63,8 @@ def follow_other_chain(work: Work) -> None:
 
 def _common_segments(work: Work, connection: Connection, at: DayId) -> int:
     """Returns how many first segments of a day lake and ledger share; 0 if it is damaged."""
-    manifest, record = work.store.manifest, find_day(StoredState(connection), *at)
+    manifest = work.store.manifest
+    record = find_day(StoredState(connection), *at)
     row = manifest.day(at)
     if record is None or not row.digest or at in work.store.to_retake:
         return 0
@@ -114,7 +116,7 @@ def ask_for_erased(work: Work, at: DayId) -> None:
     """
     manifest = work.store.manifest
     marks = manifest.omissions(at, "segment = 1 AND code = ?", UNDONE)
-    if not (slots := sorted({each.first_key for each in marks})):
+    if not (slots := sorted({mark.first_key for mark in marks})):
         return
     room = OMISSIONS_MAX - manifest.value("SELECT count(*) FROM omissions WHERE code = ?", MISSING)
     for entry, near in _segments_near(work, at, slots):
@@ -123,8 +125,8 @@ def ask_for_erased(work: Work, at: DayId) -> None:
     omissions = list(_absent_leaves(work, at, slots))
     with manifest.transaction():
         manifest.run(f"DELETE FROM omissions WHERE {OF_DAY} AND code = ?", *at, UNDONE)
-        for each in omissions:
-            manifest.insert("omissions", (*at, *each))
+        for omission in omissions:
+            manifest.insert("omissions", (*at, *omission))
         for number in {each.segment for each in omissions}:
             retry_later(work, at, number, work.now_us)
         manifest.next_version()
@@ -143,10 +145,14 @@ def _segments_near(
 
 def _absent_leaves(work: Work, at: DayId, slots: list[int]) -> Iterator[Omission]:
     """Yields the leaves that a segment could have, and that are neither in a file nor omitted."""
-    store, manifest, present = work.store, work.store.manifest, set[tuple[int, int]]()
+    store = work.store
+    manifest = work.store.manifest
+    present = set[tuple[int, int]]()
     for kind in (Kind.SAMPLES, Kind.CORRECTIONS):
         files = manifest.files_of(kind, at)
-        near = [it for it in files if it.first_slot <= slots[-1] and it.last_slot >= slots[0]]
+        near = [
+            file for file in files if file.first_slot <= slots[-1] and file.last_slot >= slots[0]
+        ]
         leaves = f"SELECT DISTINCT segment, slot + time_us // {HOUR_US} % {HOURS}"
         present.update(store.rows(f"{leaves} FROM {store.scan(kind, near, among('slot', slots))}"))
     exact = f"segment = ? AND code != ? AND NOT hours & {SUMMARIZED}"

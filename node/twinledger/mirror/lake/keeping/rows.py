@@ -41,26 +41,29 @@ def ints(numbers: Iterable[int]) -> Any:
 
 def sample_table(leaves: Sequence[Leaf], heights: Mapping[int, int], segment: int = 0) -> pa.Table:
     """Returns the rows of a segment's leaves, or else a seal's, given each segment's height."""
-    starts = ints(accumulate([len(each.values) for each in leaves], initial=0))
-    times = ints(concatenated([each.times_us for each in leaves]))
+    starts = ints(accumulate([len(leaf.values) for leaf in leaves], initial=0))
+    times = ints(concatenated([leaf.times_us for leaf in leaves]))
     owners = pa.LargeListArray.from_arrays(starts, times).value_parent_indices()
-    slots = ints([each.key & ~PART_MASK for each in leaves]).take(owners)
+    slots = ints([leaf.key & ~PART_MASK for leaf in leaves]).take(owners)
     if segment:
-        segments, blocks = pa.repeat(segment, len(times)), pa.repeat(heights[segment], len(times))
+        segments = pa.repeat(segment, len(times))
+        blocks = pa.repeat(heights[segment], len(times))
     else:
-        numbers = concatenated([each.segments for each in leaves])
-        segments, blocks = ints(numbers), ints(map(heights.__getitem__, numbers))
+        numbers = concatenated([leaf.segments for leaf in leaves])
+        segments = ints(numbers)
+        blocks = ints(map(heights.__getitem__, numbers))
         ends = pc.run_end_encode(pc.add(pc.shift_left(owners, 40), segments)).run_ends
         starts = pa.concat_arrays([ints([0]), ends.cast(pa.int64())])
         owners = pa.LargeListArray.from_arrays(starts, times).value_parent_indices()
     positions = pc.subtract(pc.cumulative_sum(pa.repeat(1, len(times)), -1), starts.take(owners))
-    values = _value_columns(concatenated([each.values for each in leaves]))
+    values = _value_columns(concatenated([leaf.values for leaf in leaves]))
     address = [slots, times, segments, positions, blocks]
     return pa.table([*address, *values], schema=SCHEMAS[Kind.SAMPLES])
 
 
 def _value_columns(values: list[Any]) -> list[Any]:
-    types, nothing = types_of(values), pa.nulls(len(values), pa.string())
+    types = types_of(values)
+    nothing = pa.nulls(len(values), pa.string())
     if types == {int}:
         exact = ints(values)
         rounded = exact.cast(pa.float64(), safe=False)
@@ -132,7 +135,8 @@ def merged(runs: Iterable[Iterator[pa.Table]]) -> Iterator[pa.Table]:
     heads = {run: table for run in runs if (table := next(run, None)) is not None}
     sizes = {run: len(table) for run, table in heads.items()}
     while heads:
-        border, parts = min(_sort_key(table, -1) for table in heads.values()), []
+        border = min(_sort_key(table, -1) for table in heads.values())
+        parts = []
         for run, table in list(heads.items()):
             count = _rows_up_to(table, border)
             if count:

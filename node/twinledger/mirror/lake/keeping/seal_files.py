@@ -58,8 +58,8 @@ class Verdict(Enum):
 def by_segment(omissions: Iterable[Omission]) -> dict[int, Ranges]:
     """Returns the keys that some omissions stand for."""
     grouped = defaultdict[int, list[Omission]](list)
-    for each in omissions:
-        grouped[each.segment].append(each)
+    for omission in omissions:
+        grouped[omission.segment].append(omission)
     return {segment: Ranges(group) for segment, group in grouped.items()}
 
 
@@ -67,7 +67,7 @@ def part_of(leaf: Leaf, ranges: dict[int, Ranges], *, inside: bool) -> Leaf:
     """Returns what a seal's hour has within some keys of some segments, or outside them."""
     named = ranges.keys() & {*leaf.segments, *(note[4] for note in leaf.notes)}
     covered = {each for each in named if ranges[each].covers(leaf.key, leaf.key)}
-    chosen = [(each in covered) == inside for each in leaf.segments]
+    chosen = [(segment in covered) == inside for segment in leaf.segments]
     times_us, values, segments = (
         list(compress(each, chosen)) for each in (leaf.times_us, leaf.values, leaf.segments)
     )
@@ -81,9 +81,11 @@ def _covers(ranges: dict[int, Ranges], it: Omission) -> bool:
 
 def _own_omissions(work: Work, at: DayId, segments: int, hidden: set[int]) -> list[Omission]:
     omissions = work.store.manifest.omissions(at, "segment <= ? LIMIT ?", segments, OMISSIONS_MAX)
-    if len(omissions) == OMISSIONS_MAX or any(each.hours & SUMMARIZED for each in omissions):
+    if len(omissions) == OMISSIONS_MAX or any(
+        omission.hours & SUMMARIZED for omission in omissions
+    ):
         raise LedgerError(Code.TOO_LARGE, f"{OMISSIONS_MAX:,} or more of its leaves do not count")
-    return [each for each in omissions if not is_hidden(each, hidden)]
+    return [omission for omission in omissions if not is_hidden(omission, hidden)]
 
 
 @contextmanager
@@ -92,9 +94,11 @@ def own_leaves(
 ) -> Iterator[Iterator[Leaf]]:
     """Yields the leaves of a seal of the lake as it is now, as if some parts were missing."""
     limit_runs(work, at)
-    store, omissions = work.store, list(missing)
-    ranges, own = by_segment(omissions), _own_omissions(work, at, segments, hidden)
-    omissions += [each for each in own if not _covers(ranges, each)]
+    store = work.store
+    omissions = list(missing)
+    ranges = by_segment(omissions)
+    own = _own_omissions(work, at, segments, hidden)
+    omissions += [omission for omission in own if not _covers(ranges, omission)]
 
     def covered(tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
         for table in tables:
@@ -109,8 +113,12 @@ def own_leaves(
         samples = _bounded(chain.from_iterable(map(leaves_of, work.paced(covered(tables)))))
         hours = merge_hours(heapq.merge(samples, notes, key=lambda leaf: leaf.key))
         if ranges:
-            hours = (part_of(each, ranges, inside=False) for each in hours)
-        held = (it for it in hours if (it.values or it.notes) and slot_of(it.key) not in hidden)
+            hours = (part_of(hour, ranges, inside=False) for hour in hours)
+        held = (
+            hour
+            for hour in hours
+            if (hour.values or hour.notes) and slot_of(hour.key) not in hidden
+        )
         yield seal_leaves(held, omissions)
 
 
@@ -152,9 +160,11 @@ class SealCopy:
             if first == last and first in self.hidden:
                 continue
             leaves = (
-                [it for it in page.leaves if slot_of(it.key) not in self.hidden] if page else []
+                [leaf for leaf in page.leaves if slot_of(leaf.key) not in self.hidden]
+                if page
+                else []
             )
-            if page is None or any(each.blank for each in leaves):
+            if page is None or any(leaf.blank for leaf in leaves):
                 raise _unreadable(True) if self.is_original() else LedgerError(*_LACKS_SERIES)
             yield leaves
 
@@ -162,16 +172,19 @@ class SealCopy:
         """Adds the omissions in some leaves to a list. Each must name a segment and its author."""
         for leaf in leaves:
             if leaf.key == MISSING_KEY or leaf.key & PART_MASK == OMITTED_PART:
-                for each in map(Omission.read, leaf.notes):
+                for omission in map(Omission.read, leaf.notes):
                     is_known = (
-                        0 < each.segment <= self.seal.segments and each.code in Code.__members__
+                        0 < omission.segment <= self.seal.segments
+                        and omission.code in Code.__members__
                     )
                     entry = (
-                        self.work.store.manifest.entry(self.at, each.segment) if is_known else None
+                        self.work.store.manifest.entry(self.at, omission.segment)
+                        if is_known
+                        else None
                     )
-                    if entry is None or entry.origin.authors[0] != each.author:
+                    if entry is None or entry.origin.authors[0] != omission.author:
                         raise bad_segment("a seal's omission is false")
-                    omissions.append(each)
+                    omissions.append(omission)
         if len(omissions) > OMISSIONS_MAX:
             raise LedgerError(Code.TOO_LARGE, "the seal has too many omissions")
 
@@ -216,10 +229,11 @@ def compare(work: Work, at: DayId, seal: Seal) -> Verdict:
             omissions: list[Omission] = []
             for leaves in copy.pages():
                 copy.add_omissions(leaves, omissions)
-            missing = [each for each in omissions if each.code == MISSING]
+            missing = [omission for omission in omissions if omission.code == MISSING]
             own = _own_omissions(work, at, seal.segments, copy.hidden)
-            ranges, lacking = by_segment(missing), [each for each in own if each.code == MISSING]
-            if not all(_covers(ranges, each) for each in lacking):
+            ranges = by_segment(missing)
+            lacking = [omission for omission in own if omission.code == MISSING]
+            if not all(_covers(ranges, omission) for omission in lacking):
                 return Verdict.UNKNOWN
             if not _is_same(copy, missing):  # late bytes may have come since the first comparison
                 return Verdict.FALSE

@@ -43,13 +43,15 @@ class Sealing:
 
     def attend(self, at: DayId, surveyed: int) -> bool:
         """Does what is due for a day; returns whether time alone could make more of it due."""
-        work, record = self._work, self._record(at)
+        work = self._work
+        record = self._record(at)
         if record is None or not self._manifest.day(at).segments:
             return False
         last = record.seals[-1] if record.seals else None
         if last and last.height > surveyed:  # the lake may not know all that its sealer erased
             return True
-        is_outdated, owner = False, work.collections[at.collection].owner
+        is_outdated = False
+        owner = work.collections[at.collection].owner
         if last:
             self._note(at, record, owner)
             self._review_loans(at, record)
@@ -73,8 +75,10 @@ class Sealing:
             return find_day(state, *at)
 
     def _note(self, at: DayId, record: Day, owner: str) -> None:
-        row, last = self._manifest.day(at), record.seals[-1]
-        sealed, dispute = sealed_segments(record, owner), ""
+        row = self._manifest.day(at)
+        last = record.seals[-1]
+        sealed = sealed_segments(record, owner)
+        dispute = ""
         if last.disputed:
             dispute = f"The seal by {last.sealer} is disputed by {', '.join(last.disputed)}"
         if (sealed, dispute) != (row.sealed, row.dispute):
@@ -82,7 +86,8 @@ class Sealing:
 
     def _review_loans(self, at: DayId, record: Day) -> None:
         """Gives back what came from a seal that is discredited, or whose segments arrive."""
-        work, arrived = self._work, self._work.arrived.pop(at, set())
+        work = self._work
+        arrived = self._work.arrived.pop(at, set())
         for loan in sorted(self._manifest.loans(at), key=lambda each: each.root):
             seal = loan.source(record.seals)
             if not loan.root:  # version 1 mixed it with the lake's own segments
@@ -106,7 +111,8 @@ class Sealing:
         Only the own member's word outweighs its earlier word, or a lost seal, whose loan may be the
         last copy. No word outweighs a loan of version 1. Returns whether a loan was given back.
         """
-        work, last = self._work, record.seals[-1]
+        work = self._work
+        last = record.seals[-1]
         is_vouched = work.member in last.vouchers
         for loan in self._manifest.loans(at):
             is_comparable = loan.last_segment <= last.segments and (loan.is_foreign or is_vouched)
@@ -146,7 +152,9 @@ class Sealing:
         return int(first or self._manifest.day(at).segments + 1)
 
     def _borrow(self, at: DayId, record: Day) -> None:
-        work, row, job = self._work, self._manifest.day(at), "use the seal of"
+        work = self._work
+        row = self._manifest.day(at)
+        job = "use the seal of"
         if not work.may_try(job, at):
             return
         with work.attempt(job, at):
@@ -155,25 +163,28 @@ class Sealing:
             seal = work.finish(work.start(NodeCalls.used_seal, at, record))
             if seal is None or seal.number <= row.source_seal or is_discredited(seal, work.member):
                 # A node stops using another member's seal as soon as it has one of its segments.
-                returned = {row.source_seal} - {each.seal for each in self._manifest.loans(at)}
+                returned = {row.source_seal} - {loan.seal for loan in self._manifest.loans(at)}
                 seal = next((each for each in record.seals if each.number in returned), None)
             if seal and self._borrowed.get(at) != seal.root and may_borrow(work, at, seal):
                 borrow(work, at, seal)
                 self._borrowed[at] = seal.root
 
     def _answer(self, at: DayId, seal: Seal) -> Verdict | None:
-        work, row = self._work, self._manifest.day(at)
+        work = self._work
+        row = self._manifest.day(at)
         if row.checked_root == seal.root or row.is_foreign or disputes(seal, work.member):
             return None
-        version, verdict = self._version(at, seal.segments), self._compare(at, seal)
+        version = self._version(at, seal.segments)
+        verdict = self._compare(at, seal)
         if verdict in (Verdict.OUTDATED, Verdict.UNKNOWN):
             return verdict
         has_vouched = seal.sealer == work.identity or work.member in map(member_of, seal.confirmed)
-        confirms, newest = verdict is Verdict.SAME, self._record(at)
+        confirms = verdict is Verdict.SAME
+        newest = self._record(at)
         is_open = newest is not None and any(
             each.root == seal.root and not disputes(each, work.member) for each in newest.seals
         )
-        is_source = any(seal.number <= each.seal for each in self._manifest.loans(at))
+        is_source = any(seal.number <= loan.seal for loan in self._manifest.loans(at))
         if is_open and not (confirms and (has_vouched or is_source)):
             answer = AnswerSeal(
                 **at._asdict(), number=seal.number, root=seal.root, confirms=confirms
@@ -194,13 +205,13 @@ class Sealing:
             self._manifest.set_day(at, checked_root=root)
 
     def _seal_if_due(self, at: DayId, record: Day, is_outdated: bool) -> None:
-        work, row = self._work, self._manifest.day(at)
-        last, sealed = (
-            record.seals[-1] if record.seals else None,
-            sealed_segments(record, work.member),
-        )
+        work = self._work
+        row = self._manifest.day(at)
+        last = record.seals[-1] if record.seals else None
+        sealed = sealed_segments(record, work.member)
         is_false = last is not None and disputes(last, work.member)
-        number, count = last.number + 1 if last else 1, self._sealable(at, sealed)
+        number = last.number + 1 if last else 1
+        count = self._sealable(at, sealed)
         if count < (last.segments if last else 1) or self._sent.get(at, 0) >= number:
             return
         is_compared = is_outdated or (last and row.checked_root == last.root and not is_false)
@@ -223,7 +234,9 @@ class Sealing:
         return int(min(filter(None, (awaited, self._first_waiting(at))))) - 1
 
     def _is_due(self, at: DayId, last: Seal | None, new: range, is_outdated: bool) -> bool:
-        manifest, now_us, asked = self._manifest, self._work.now_us, self.request.height
+        manifest = self._manifest
+        now_us = self._work.now_us
+        asked = self.request.height
         if is_outdated and last and (last.height <= asked or now_us - last.time_us >= QUIET_US):
             return True
         if not new:
@@ -239,12 +252,13 @@ class Sealing:
             return True
         if len(new) < RUNNING_SEGMENTS_MIN or now_us - oldest.block_time_us < QUIET_US:
             return False
-        samples = sum(each.rows for each in manifest.files_of(Kind.SAMPLES, at))
+        samples = sum(file.rows for file in manifest.files_of(Kind.SAMPLES, at))
         return len(new) >= min(new.start - 1, samples // _SAMPLES_FOR_SEGMENT)
 
     def _seal(self, at: DayId, number: int, count: int) -> None:
         work, manifest = self._work, self._manifest
-        hidden, version = set(manifest.hidden(at.collection)), self._version(at, count)
+        hidden = set(manifest.hidden(at.collection))
+        version = self._version(at, count)
         with work.store.temporary() as path:
             with own_leaves(work, at, count, hidden) as leaves, path.open("r+b") as file:
                 root, digest, _ = write_file(leaves, file.write, SEAL)

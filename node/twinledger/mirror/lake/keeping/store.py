@@ -49,7 +49,8 @@ class Store:
     def __init__(self, folder: Path) -> None:
         """Opens or makes a lake. What a kill has left is destroyed by the first `sweep`."""
         folder.mkdir(mode=0o700, exist_ok=True)
-        self.folder, self.manifest = folder, Manifest(folder, writes=True)
+        self.folder = folder
+        self.manifest = Manifest(folder, writes=True)
         self.pinned: set[int] = set()
         self.to_retake: set[DayId] = set()
         self._engine = Engine(folder, threads=1, megabytes=2_000)
@@ -82,7 +83,8 @@ class Store:
 
         `on_file` gets each file when it is complete, and may raise to end the run.
         """
-        groups, files = row_groups(tables), list[File]()
+        groups = row_groups(tables)
+        files = list[File]()
         for first in groups:
             file = self._write(kind, at, first, islice(groups, FILE_GROUPS - 1))
             files.append(file._replace(run=files[0].id if files else file.id, part=len(files)))
@@ -101,8 +103,11 @@ class Store:
 
     def _write(self, kind: Kind, at: DayId, first: pa.Table, rest: Iterable[pa.Table]) -> File:
         file = File(next(self._ids), kind, at.collection, at.day, at.day)
-        path, rows = self._create(file.name), 0
-        slots, times, heights = list[int](), list[int](), list[int]()
+        path = self._create(file.name)
+        rows = 0
+        slots = list[int]()
+        times = list[int]()
+        heights = list[int]()
         parts = list[tuple[int, int, int]]()
         options = writer_options(first, _INTEGERS, "time_us")
         options["write_statistics"] = [*_INTEGERS]
@@ -192,7 +197,7 @@ class Store:
 
     def scan(self, kind: Kind, files: Sequence[File], condition: str = "true") -> str:
         """Returns the query for the rows of some files. It must run before the next pause."""
-        self._scanned.update((each.name, each) for each in files)
+        self._scanned.update((file.name, file) for file in files)
         return statements.scan(self.folder, kind, files, condition)
 
     def _files_in(self, query: str) -> list[File]:
@@ -207,7 +212,7 @@ class Store:
         """Writes the rows of a DuckDB query as a run."""
         with self._checking(self._files_in(query)), self._engine.cursor() as cursor:
             batches = cursor.sql(query).to_arrow_reader(GROUP_ROWS // _READS_OF_GROUP + 1)
-            return self.write(kind, at, (pa.Table.from_batches([each]) for each in batches))
+            return self.write(kind, at, (pa.Table.from_batches([batch]) for batch in batches))
 
     def sweep(self, *, is_idle: bool, wait_ms: int = 0) -> bool:
         """Destroys the files that count no more, unless a query may read one; returns if it did.
@@ -241,7 +246,7 @@ class Store:
 
 def runs_of(files: Iterable[File]) -> dict[int, list[File]]:
     """Groups files that are in the order of their runs."""
-    return {run: list(parts) for run, parts in groupby(files, lambda each: each.run)}
+    return {run: list(parts) for run, parts in groupby(files, lambda file: file.run)}
 
 
 def _id_of(path: Path) -> int:
@@ -250,16 +255,23 @@ def _id_of(path: Path) -> int:
 
 def row_groups(tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
     """Yields the same rows in tables of the size of a row group."""
-    waiting, rows, size = [], 0, 0
+    waiting = []
+    rows = 0
+    size = 0
     for table in filter(len, tables):
-        row_bytes, rest = table.nbytes // len(table), table
+        row_bytes = table.nbytes // len(table)
+        rest = table
         while len(rest):
             room = min(GROUP_ROWS - rows, (_GROUP_BYTES - size) // row_bytes + 1)
-            part, rest = rest.slice(0, room), rest.slice(min(room, len(rest)))
+            part = rest.slice(0, room)
+            rest = rest.slice(min(room, len(rest)))
             waiting.append(part)
-            rows, size = rows + len(part), size + len(part) * row_bytes
+            rows = rows + len(part)
+            size = size + len(part) * row_bytes
             if rows >= GROUP_ROWS or size >= _GROUP_BYTES:
                 yield pa.concat_tables(waiting)
-                waiting, rows, size = [], 0, 0
+                waiting = []
+                rows = 0
+                size = 0
     if waiting:
         yield pa.concat_tables(waiting)

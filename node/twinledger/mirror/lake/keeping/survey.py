@@ -56,7 +56,8 @@ class Survey:
 
     def _changes(self, connection: Connection) -> Iterator[tuple[bytes, bytes]]:
         """Yields the collections and then the days that may have changed."""
-        state, keys = StoredState(connection), set[bytes]()
+        state = StoredState(connection)
+        keys = set[bytes]()
         heights = range(self.height + 1, self._work.seen.block_height + 1)
         unknown = len(heights)
         if self.height and unknown <= _SUMMARIES_MAX:
@@ -73,7 +74,9 @@ class Survey:
                 yield key, state.get(key) or b""
 
     def _note_collection(self, state: StoredState, record: Collection) -> None:
-        work, manifest, collection = self._work, self._manifest, record.id
+        work = self._work
+        manifest = self._manifest
+        collection = record.id
         if not is_holder(record.readers, work.member):
             return
         work.collections[collection] = record
@@ -82,7 +85,8 @@ class Survey:
         manifest.run("REPLACE INTO collections VALUES (?, ?)", collection, record.revision)
 
     def _note_day(self, at: DayId, record: Day) -> None:
-        work, row = self._work, self._manifest.day(at)
+        work = self._work
+        row = self._manifest.day(at)
         if not work.holds(at):
             return
         work.changed.add(at)
@@ -101,14 +105,18 @@ class Survey:
         waiting = (
             "SELECT collection, count(*) FROM segments WHERE version IS NULL GROUP BY +collection"
         )
-        counts, started = dict(manifest.run(waiting)), []
-        for at in sorted(self._unlisted, key=lambda it: ((_JOB, it) in work.failures, -it.day)):
+        counts = dict(manifest.run(waiting))
+        started = []
+        for at in sorted(
+            self._unlisted, key=lambda day_id: ((_JOB, day_id) in work.failures, -day_id.day)
+        ):
             if at in self._calls or len(self._calls) >= _CALLS_MAX:
                 continue
             if not work.holds(at):
                 del self._unlisted[at]
             elif work.may_try(_JOB, at) and counts.get(at.collection, 0) < _WAITING_MAX:
-                record, row = self._unlisted[at][0], manifest.day(at)
+                record = self._unlisted[at][0]
+                row = manifest.day(at)
                 started.append(work.start(NodeCalls.entries, at, record, row.segments, row.digest))
                 self._calls[at] = record, started[-1]
         wait(started, WAIT_SECONDS)
@@ -126,8 +134,8 @@ class Survey:
         with manifest.transaction():
             if manifest.day(at).segments + len(entries) != record.segments:
                 raise LedgerError(Code.ANSWER_UNPROVEN, "the segments are not those of their day")
-            for it in entries:
-                known = it.number, it.origin.height, it.origin.authors[0], it.encode()
+            for entry in entries:
+                known = entry.number, entry.origin.height, entry.origin.authors[0], entry.encode()
                 manifest.insert("segments", (*at, *known, None, None, None))
             if not manifest.value(f"SELECT 1 FROM days WHERE {OF_DAY}", *at):
                 manifest.insert("days", (*at, *manifest.day(at)))

@@ -165,7 +165,8 @@ class Work:
         except ChainChanged:
             raise
         except Exception as raised:  # noqa: BLE001 - another member's bytes can provoke any
-            error, earlier = without_values(raised), self.failures.get((job, at))
+            error = without_values(raised)
+            earlier = self.failures.get((job, at))
             passes = CATALOGUE[error.code].waiting_helps or error.code is Code.CONTENT_UNAVAILABLE
             most_us = max(_PASSING_RETRY_US_MAX, 10 * (self.clock_us() - began_us))
             delay_us = 2 * earlier.delay_us if earlier else SECOND_US // 2
@@ -181,5 +182,5 @@ def without_values(raised: Exception) -> LedgerError:
     if isinstance(raised, LedgerError):
         return raised
     frames = traceback.extract_tb(raised.__traceback__)[-3:]
-    lines = ", ".join(f"{each.name}:{each.lineno}" for each in frames)
+    lines = ", ".join(f"{frame.name}:{frame.lineno}" for frame in frames)
     return LedgerError(Code.INTERNAL, f"{type(raised).__name__} in {lines}")

@@ -117,7 +117,9 @@ class Replay:
     def __init__(
         self, database: Database, chain_id: bytes, state: ScratchState, parent: BlockHeader
     ) -> None:
-        self._database, self._chain_id, self._state = database, chain_id, state
+        self._database = database
+        self._chain_id = chain_id
+        self._state = state
         self._parent = Parent.of(parent)
         self._consortia = deque([load_consortium(state)], _CONSORTIA_KEPT)
         self._written_at = deque[int](maxlen=_CONSORTIA_KEPT)
@@ -129,7 +131,9 @@ class Replay:
             LedgerError: REPLAY_FAILED unless that gives the block's header; BLOCK_OUT_OF_ORDER if
                 the database has other blocks by now; an error of `step` or of the database.
         """
-        header, parent, state = block.header, self._parent, self._state
+        header = block.header
+        parent = self._parent
+        state = self._state
         if header.parent_hash != parent.header_hash:
             raise LedgerError(Code.BLOCK_OUT_OF_ORDER, f"block {header.height} has another parent")
         state.consumed = block.consumed
@@ -226,7 +230,8 @@ def next_configurations(
 
 
 def _possible_steps(current: Configuration, consortium: Consortium) -> Iterator[Step]:
-    agreed, succeeding = agreed_nodes(consortium), successors(consortium)
+    agreed = agreed_nodes(consortium)
+    succeeding = successors(consortium)
     uncertain = sorted({*current.learners, *succeeding})
     others = set(current.voters).difference(uncertain)
     # With nobody caught up, the voters stay as they are.

@@ -85,11 +85,11 @@ class GapFiller:
     async def _survey(self) -> list[Span]:
         """Returns the spans, and reports them for the metrics."""
         current = await asyncio.to_thread(self._read_spans)
-        covered = [each.first_height for each in current if each.coverage is Coverage.COVERED]
+        covered = [span.first_height for span in current if span.coverage is Coverage.COVERED]
         report = PastReport(
             provable_from=max(covered, default=None),
-            blocks_to_replay=sum(len(each.heights) for each in current if each.is_fillable),
-            has_failed=any(each.coverage is Coverage.FAILED for each in current),
+            blocks_to_replay=sum(len(span.heights) for span in current if span.is_fillable),
+            has_failed=any(span.coverage is Coverage.FAILED for span in current),
         )
         self._tracker.note_past(report)
         return current

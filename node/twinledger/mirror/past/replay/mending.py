@@ -43,7 +43,9 @@ class Mending:
 
 def mend(database: Database, writer: Writer, unsound: Sequence[range]) -> Mending:
     """Repairs what it can, given sound blocks. After a removal the state must be copied again."""
-    replaced, tried, count = list[range](), set[int](), 1
+    replaced = list[range]()
+    tried = set[int]()
+    count = 1
     while windows := _windows(database, [it for it in unsound if it.start not in tried], count):
         for heights in windows:
             tried.add(heights.start)
@@ -71,12 +73,14 @@ def spoils_the_present(connection: Connection) -> bool:
     height = read_position(connection).height
     if height is None:
         return False
-    covered = next((each for each in covered_ranges(connection) if height in each), None)
+    covered = next((span for span in covered_ranges(connection) if height in span), None)
     if covered is None:
         return True
     states = PastState(connection, covered, height), StoredState(connection)
     with suppress_codes(Code.DATA_DAMAGED):
-        return any(one != other for one, other in zip_longest(*(it.scan(b"") for it in states)))
+        return any(
+            one != other for one, other in zip_longest(*(state.scan(b"") for state in states))
+        )
     return True
 
 
@@ -87,41 +91,47 @@ def has_past(connection: Connection) -> bool:
 
 def oldest_body(connection: Connection) -> int:
     """Returns the first block that a node must have, to give all stored transactions again."""
-    newest, blocks = read_position(connection).next_height - 1, schema.blocks.c
+    newest = read_position(connection).next_height - 1
+    blocks = schema.blocks.c
     queries = (  # an empty block needs no body
         select(func.min(blocks.height)).where(blocks.transactions > 0),
         select(func.min(schema.transactions.c.height)),
     )
-    return min(connection.scalar(each) or newest for each in queries)
+    return min(connection.scalar(query) or newest for query in queries)
 
 
 def _windows(database: Database, unsound: Sequence[range], count: int) -> list[range]:
     """Returns the first heights of each that can be replayed inside their covered range."""
     with database.reading(None) as connection:
-        covered, size = covered_ranges(connection), read_position(connection).next_height
+        covered = covered_ranges(connection)
+        size = read_position(connection).next_height
         candidates = [
             range(heights.start, min(heights.start + count, heights.stop, size))
             for heights in unsound
             if any(heights.start in each and max(heights.start - 1, 0) in each for each in covered)
         ]
-        windows = (range(it.start, first_without_body(connection, it)) for it in candidates)
+        windows = (
+            range(candidate.start, first_without_body(connection, candidate))
+            for candidate in candidates
+        )
         return list(filter(None, windows))
 
 
 def _has_rows(connection: Connection, heights: range) -> bool:
-    summaries, bounds = schema.version_summaries.c, (heights.start, heights.stop - 1)
+    summaries = schema.version_summaries.c
+    bounds = (heights.start, heights.stop - 1)
     queries = (
         select(summaries.height).where(summaries.height.between(*bounds), summaries.twins != b""),
         select(_VERSIONS.height).where(_VERSIONS.height.between(*bounds)),
     )
-    return any(connection.scalar(each.limit(1)) is not None for each in queries)
+    return any(connection.scalar(query.limit(1)) is not None for query in queries)
 
 
 def _is_replayable(connection: Connection, heights: range, unsound: Sequence[range]) -> bool:
     """Returns whether stored blocks lead there, from the genesis or from a sound height."""
     if heights.start >= read_position(connection).next_height:
         return True  # no block has written these rows
-    below = (each for each in covered_ranges(connection) if each.start < heights.start)
+    below = (span for span in covered_ranges(connection) if span.start < heights.start)
     first = max((min(each.stop, heights.start) for each in below), default=0)
     failures = schema.replay_failures.c
     has_failed = select(failures.height).where(failures.height.between(first, heights[-1]))

@@ -99,7 +99,8 @@ class ScratchState:
             if isinstance(kind, StateLeafKind):
                 changes.append(state_change(key, raw))
             if len(changes) == _LEAVES_AT_ONCE:
-                tree, changes = self._grow(tree, header.height, changes), []
+                tree = self._grow(tree, header.height, changes)
+                changes = []
         if self._grow(tree, header.height, changes).hash != header.state_root:
             raise LedgerError(
                 Code.REPLAY_FAILED, "the stored state before it is not the certified one"

@@ -59,10 +59,11 @@ def replayed(database: Database, heights: range) -> Iterator[ReplayedBlock]:
             changed meanwhile; or a failure of the database or of the folder for temporary files.
     """
     with scratch_database() as file, typed_errors(SCRATCH_NAME):
-        state, start = ScratchState(file), max(heights.start - 1, 0)
+        state = ScratchState(file)
+        start = max(heights.start - 1, 0)
         with database.reading(None) as connection:
             genesis = _stored_genesis(connection)
-            covered = next((it for it in covered_ranges(connection) if start in it), None)
+            covered = next((span for span in covered_ranges(connection) if start in span), None)
             headers = subtrees.headers(connection, range(start, start + 1))
             if not headers or (heights.start and covered is None):
                 raise LedgerError(Code.BLOCK_OUT_OF_ORDER, f"block {start} is gone")
@@ -85,7 +86,8 @@ def caught_up(
     with scratch_database() as file, typed_errors(SCRATCH_NAME):
         state = ScratchState(file)
         with database.reading(None) as connection:
-            genesis, position = _stored_genesis(connection), read_position(connection)
+            genesis = _stored_genesis(connection)
+            position = read_position(connection)
             if position.height is None or position.newest is None:
                 raise LedgerError(Code.MIRROR_NOT_READY, "it has no state")
             state.add(StoredState(connection).scan(b""))
@@ -111,7 +113,9 @@ def answers(
     blocks: Iterable[ReplayedBlock | None], batch_bytes: int = BATCH_BYTES
 ) -> Iterator[Answer]:
     """Yields the blocks in batches, and then the error that ended them. None ends a batch."""
-    batch, size, due = list[ReplayedBlock](), 0, time.monotonic() + _BATCH_SECONDS
+    batch = list[ReplayedBlock]()
+    size = 0
+    due = time.monotonic() + _BATCH_SECONDS
     failure = None
     try:
         for block in blocks:

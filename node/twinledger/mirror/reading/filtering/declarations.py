@@ -41,7 +41,8 @@ _cache: Final[dict[tuple[str, str, str], Declaration | None]] = {}
 
 def of_path(view: View, path: str, models: frozenset[str] | None) -> Declared:
     """Returns the declarations of a path among some models, or among all."""
-    table, name = schema.models.c, keys_of(path)[0].partition("/")[2]
+    table = schema.models.c
+    name = keys_of(path)[0].partition("/")[2]
     query = select(table.model_id, table.transaction_id)
     registered = view.once("registrations", lambda: view.rows(query))
     loaded = models_of(view)
@@ -64,9 +65,11 @@ def of_path(view: View, path: str, models: frozenset[str] | None) -> Declared:
 
 def by_unit(declared: Declared) -> dict[str, frozenset[str]]:
     """Returns the models of each unit."""
-    units = sorted({each.unit for each in declared if each.unit})
+    units = sorted({declaration.unit for declaration in declared if declaration.unit})
     return {
-        unit: frozenset[str]().union(*(m for each, m in declared.items() if each.unit == unit))
+        unit: frozenset[str]().union(
+            *(m for declaration, m in declared.items() if declaration.unit == unit)
+        )
         for unit in units
     }
 
@@ -84,9 +87,9 @@ def in_parts(parts: Mapping[str, Part], path: str) -> Declaration | None:
     if not (quantity.schema.standard or quantity.schema.HasField("complex")):
         return None
     names = tuple(
-        (fold(name), getattr(each.value, str(each.value.WhichOneof("kind"))))
-        for each in inner.enum.values
-        for name in (each.name, *(label.text for label in each.labels.display_name))
+        (fold(name), getattr(value.value, str(value.value.WhichOneof("kind"))))
+        for value in inner.enum.values
+        for name in (value.name, *(label.text for label in value.labels.display_name))
     )
     if names:
         return Declaration("string" if isinstance(names[0][1], str) else "integer", names=names)

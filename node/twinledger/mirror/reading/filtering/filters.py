@@ -146,7 +146,8 @@ def keys_of(path: str) -> tuple[str, ...]:
 
 def parse(parameters: Iterable[tuple[str, str]]) -> Filter:
     """Reads pairs such as ``("pressure.gt", "5")``, or raises BAD_FILTER."""
-    result, pairs = EVERY_TWIN, list(parameters)
+    result = EVERY_TWIN
+    pairs = list(parameters)
     has_model = any(name == "model" for name, _ in pairs)
     for name, text in pairs:
         if len(text) > _TEXT_LENGTH_MAX:

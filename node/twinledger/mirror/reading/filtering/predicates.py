@@ -72,7 +72,7 @@ class Comparison(NamedTuple):
         if self.operator is Operator.CONTAINS:
             return value.folded is not None and str(self.operands[0].folded) in value.folded
         if self.ignores_case:
-            return any(value.folded == each.folded for each in self.operands)
+            return any(value.folded == operand.folded for operand in self.operands)
         compare: Callable[[Any, Any], Any] = ORDERINGS.get(self.operator, operator.eq)
         return not self.operands or any(compare(_order(value), _order(e)) for e in self.operands)
 
@@ -108,7 +108,8 @@ def predicate_of(condition: Condition, declared: Declared) -> Predicate:
         for declaration, models in declared.items():
             for value in _declared_meanings(operand, declaration, is_ordering=wanted in ORDERINGS):
                 meanings[value.kind, models].append(value)
-    compared, contains = wanted if wanted in ORDERINGS else Operator.EQ, wanted == Operator.CONTAINS
+    compared = wanted if wanted in ORDERINGS else Operator.EQ
+    contains = wanted == Operator.CONTAINS
     comparisons = [
         Comparison(kind, compared, tuple(values), models, only_members=contains)
         for (kind, models), values in meanings.items()

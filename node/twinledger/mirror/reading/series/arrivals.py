@@ -82,9 +82,11 @@ def overtaken(view: View, twin_id: str, key: str, period: Period) -> Iterator[tu
     """
     ends = (max(0, min(us, CALENDAR_END_US - 1)) for us in (period.from_us, period.to_us - 1))
     level = 2 if period.to_us - period.from_us < TOTALS_EXAMINED * HOUR_US else 1
-    series, record = key.removeprefix(SERIES_PREFIX), schema.records.c
+    series = key.removeprefix(SERIES_PREFIX)
+    record = schema.records.c
     first, last = (TotalsKey(TwinId(twin_id), series, periods_at(us)[level]) for us in ends)
-    low, high = first.encode(), last.encode()
+    low = first.encode()
+    high = last.encode()
     query = select(record.key, record.value).order_by(record.key.desc()).limit(TOTALS_EXAMINED)
     query = query.where(record.key.between(low, high), func.length(record.key) == len(low))
     least = min(_later_versions(view, twin_id, key, last.period.to_us - 1), default=INT_MAX)
@@ -103,7 +105,7 @@ def overtaken(view: View, twin_id: str, key: str, period: Period) -> Iterator[tu
 def _later_versions(view: View, twin_id: str, key: str, time_us: int) -> Iterator[int]:
     """Yields versions that recorded a later time, among them the least."""
     if log := Log.of(view, twin_id, key):
-        yield from (ARRIVALS + each for each in log.first_heights(Period.of(time_us + 1, None)))
+        yield from (ARRIVALS + height for height in log.first_heights(Period.of(time_us + 1, None)))
     rows = Rows.logged(view, key, STORED)
     column = rows.table.c
     later = rows.of(twin_id, column.version).where(column.time_us > time_us)
@@ -120,7 +122,9 @@ def _later_versions(view: View, twin_id: str, key: str, time_us: int) -> Iterato
             yield least
     if is_series(key) and (count == FOLLOWING_EXAMINED or view.history_from > 1):
         keys = [*_later_periods(view, twin_id, key.removeprefix(SERIES_PREFIX), time_us)]
-        yield from (each.first_version for each in of_periods(keys, view.state.get) if each.count)
+        yield from (
+            totals.first_version for totals in of_periods(keys, view.state.get) if totals.count
+        )
 
 
 def _later_periods(view: View, twin_id: str, series: str, time_us: int) -> Iterator[TotalsKey]:

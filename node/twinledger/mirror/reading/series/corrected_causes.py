@@ -72,6 +72,8 @@ def of_firing(view: View, firing: Row[Any], version: int) -> tuple[tuple[Correct
     listed, count = corrections.first_of(view, query, LISTED_MAX)
     read_us = {
         key: value_at(view, firing.twin_id, key, version, firing.block_time_us).time_us
-        for key in {each.key for each in listed}
+        for key in {sample.key for sample in listed}
     }
-    return tuple(CorrectedCause(each, each.time_us == read_us[each.key]) for each in listed), count
+    return tuple(
+        CorrectedCause(sample, sample.time_us == read_us[sample.key]) for sample in listed
+    ), count

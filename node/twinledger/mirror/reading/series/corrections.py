@@ -126,7 +126,7 @@ def _private_series(
     view: View, twin_id: str | None, name: str | None, period: Period
 ) -> list[Bound]:
     series = changes.corrected(view, period) if twin_id is None else bindings.of_twin(view, twin_id)
-    return [each for each in series if name is None or each.key == SERIES_PREFIX + name]
+    return [bound for bound in series if name is None or bound.key == SERIES_PREFIX + name]
 
 
 def of_private(view: View, change: Correction) -> CorrectedSample:
@@ -203,7 +203,8 @@ def of_values_written_by(
     """Returns the first readable changes of the values that an update wrote, and their number."""
     if not sample_values.corrected_height(view):
         return [], 0
-    ids, replaced = schema.series_ids.c, schema.replaced_samples.alias().c
+    ids = schema.series_ids.c
+    replaced = schema.replaced_samples.alias().c
     made = select(replaced.corrected_version, replaced.corrected_position).where(
         replaced.series_id.in_(select(ids.series_id).where(ids.twin_id == twin_id)),
         replaced.since_version == version,
@@ -235,7 +236,9 @@ def authors_in(view: View, twin_id: str, key: str, period: Period) -> set[str]:
     """Returns those who gave a key's samples in a period new values, ignoring rights."""
     private = set[str]()
     if log := Log.of(view, twin_id, key):
-        private.update(*(log.origin(it).authors for it in log.changes(period) if not it.withdrawn))
+        private.update(
+            *(log.origin(change).authors for change in log.changes(period) if not change.withdrawn)
+        )
     if not (is_series(key) and sample_values.corrected_height(view)):
         return private
     query = select(_CHANGE.authors).where(*within(view, twin_id, key, period), ~_CHANGE.withdrawn)

@@ -64,7 +64,7 @@ def rank(
     check_limit(limit, ranking.RANKED_MAX)
     period = Period.of(from_us, to_us)
     shares, warnings = holding.cut(view, _candidates(view, where, holding), period)
-    held = replace(where, twin_ids=tuple({each.twin_id: None for each in shares}))
+    held = replace(where, twin_ids=tuple({share.twin_id: None for share in shares}))
     holders = dict(ranking.holders_of(view, path, held))
     figures = Figures(view, holders, period, False, counter_kind, Entrants.of(view, holders))
     if not (entries := _entries(figures, shares, is_counter=by is Statistic.INCREASE)):
@@ -77,7 +77,8 @@ def rank(
         warnings += (holding.nothing_warning("No such twin that you may see was"),)
     if entries and (twin_id := figures.twin_with_others()):
         warnings += (samples.others_warning(twin_id, path, boolean=figures.boolean),)
-    ranked, lacking = {each.twin_id for each in entries}, _gaps(figures, shares)
+    ranked = {entry.twin_id for entry in entries}
+    lacking = _gaps(figures, shares)
     for gap, twin_ids in lacking.items():  # a member's figures are of all its twins
         gaps.check_figures(view, [gap], twin_ids if holding.group_by else twin_ids & ranked)
     absentees = Absentees(
@@ -89,18 +90,18 @@ def rank(
     warnings += (*arrivals.missing_in(view, period), *gaps.fleet_warnings(lacking))
 
     def order(name: tuple[str, ...], own: Sequence[Share]) -> tuple[float, tuple[str, ...]]:
-        figure = getattr(_total(entries[each].figures for each in own), by) or 0
+        figure = getattr(_total(entries[share].figures for share in own), by) or 0
         return figure if ascending else -figure, name
 
-    twins = _grouped(entries, lambda it: (it.twin_id, it.member))
-    members = _grouped(entries, lambda it: (it.member,)) if holding.group_by else {}
-    every = _grouped(shares, lambda it: (it.twin_id, it.member))
+    twins = _grouped(entries, lambda share: (share.twin_id, share.member))
+    members = _grouped(entries, lambda share: (share.member,)) if holding.group_by else {}
+    every = _grouped(shares, lambda share: (share.twin_id, share.member))
     first = sorted(twins, key=lambda it: order(it, twins[it]))[:limit]
     leading = sorted(members, key=lambda it: order(it, members[it]))
     return Ranking(
         tuple(_twin(view, every[each], entries) for each in first),
         *(len(twins), view.height, unit, warnings, unranked, merged(lacking)),
-        tuple(_member({it: entries[it] for it in members[each]}) for each in leading),
+        tuple(_member({share: entries[share] for share in members[each]}) for each in leading),
     )
 
 
@@ -116,8 +117,8 @@ def _grouped[Key: Hashable](
     shares: Iterable[Share], key: Callable[[Share], Key]
 ) -> dict[Key, list[Share]]:
     groups = defaultdict[Key, list[Share]](list)
-    for each in shares:
-        groups[key(each)].append(each)
+    for share in shares:
+        groups[key(share)].append(share)
     return groups
 
 
@@ -125,10 +126,13 @@ def _entries(
     figures: Figures, shares: Sequence[Share], *, is_counter: bool = False
 ) -> dict[Share, Entry]:
     """Returns the shares that have numbers, or a counter's closing one, as they were recorded."""
-    view, result, private = figures.view, dict[Share, Entry](), figures.private.series
+    view = figures.view
+    result = dict[Share, Entry]()
+    private = figures.private.series
     for key, ids in figures.holders.items():
-        numbers, holders = Numbers(view, key, figures.boolean), {it for (it,) in view.rows(ids)}
-        own = {(it.twin_id, it.period): it for it in shares if it.twin_id in holders}
+        numbers = Numbers(view, key, figures.boolean)
+        holders = {it for (it,) in view.rows(ids)}
+        own = {(share.twin_id, share.period): share for share in shares if share.twin_id in holders}
         inside = windows.figures(numbers, [*own], private)
         result |= {own[it]: Entry(it[0], key, bucket) for it, bucket in inside.items()}
         if is_counter:
@@ -154,18 +158,20 @@ def _in_one_unit(
     in_use = ranking.units_in_use(figures.view, figures.holders)
     if len(in_use) <= 1 and wanted in ("", *in_use) and not is_counter:
         unit = min(in_use, default=wanted)
-        return {share: it._replace(unit=unit) for share, it in entries.items()}, unit, ()
+        return {share: entry._replace(unit=unit) for share, entry in entries.items()}, unit, ()
     if is_counter:
         _check_counters(len(entries))
-        buckets.check_counter_samples(sum(each.figures.count for each in entries.values()))
+        buckets.check_counter_samples(sum(entry.figures.count for entry in entries.values()))
     histories = []
     for period, shares in _grouped(entries, lambda it: it.period).items():
-        part, by_twin = figures._replace(period=period), {each.twin_id: each for each in shares}
+        part = figures._replace(period=period)
+        by_twin = {each.twin_id: each for each in shares}
         of_period = part.histories([entries[each] for each in shares], is_counter=is_counter)
         histories += [(by_twin[each[0].twin_id], part, each) for each in of_period]
     units = {(share.twin_id, own[0].unit) for share, _, own in histories}
     unit, notes = ranking.common_unit(Counter(it for _, it in units), wanted, may_differ=False)
-    result, doubts = dict[Share, Entry](), defaultdict[str, buckets.Doubts](buckets.Doubts)
+    result = dict[Share, Entry]()
+    doubts = defaultdict[str, buckets.Doubts](buckets.Doubts)
     for share, part, own in histories:
         result[share], new = part.converted(*own, unit)
         old = doubts[share.twin_id]
@@ -179,7 +185,8 @@ def _in_one_unit(
 
 def _gaps(figures: Figures, shares: Sequence[Share]) -> dict[Gap, set[str]]:
     """Returns what the reader lacks of private series within the shares."""
-    by_twin, result = _grouped(shares, lambda it: it.twin_id), defaultdict[Gap, set[str]](set)
+    by_twin = _grouped(shares, lambda it: it.twin_id)
+    result = defaultdict[Gap, set[str]](set)
     lacking = gaps.of_fleet(figures.view, figures.private.series.values(), figures.period)
     for gap, twin_ids in lacking.items():
         for share in (each for twin_id in twin_ids for each in by_twin[twin_id]):
@@ -192,7 +199,9 @@ def _without_figures(
     figures: Figures, ranked: set[str], lacking: Mapping[Gap, set[str]]
 ) -> list[tuple[UnrankedReason, list[str]]]:
     absent = {it for ids in figures.holders.values() for (it,) in figures.view.rows(ids)} - ranked
-    closed = {it for gap, twin_ids in lacking.items() if gap.kind in _CLOSED for it in twin_ids}
+    closed = {
+        twin_id for gap, twin_ids in lacking.items() if gap.kind in _CLOSED for twin_id in twin_ids
+    }
     return [
         (UnrankedReason.PRIVATE, sorted(absent & closed)),
         (UnrankedReason.NO_VALUES, sorted(absent - closed)),
@@ -202,23 +211,24 @@ def _without_figures(
 def _total(parts: Iterable[Bucket]) -> Bucket:
     """Adds up figures. A counter's closing reading adds only its increase."""
     every = [*parts]
-    whole = reduce(buckets.joined, [each for each in every if each.count] or every[:1])
-    increases = [each.increase for each in every if each.increase is not None]
+    whole = reduce(buckets.joined, [bucket for bucket in every if bucket.count] or every[:1])
+    increases = [bucket.increase for bucket in every if bucket.increase is not None]
     return replace(whole, increase=sum(increases) if increases else None)
 
 
 def _twin(view: View, shares: Sequence[Share], entries: Mapping[Share, Entry]) -> RankedTwin:
     own = {each: entries[each] for each in shares if each in entries}
     parts = [ranking.ranked_twin(view, share.period, entry) for share, entry in own.items()]
-    first, whole = parts[0], _total(each.figures for each in own.values())
-    times = [it for span in (it.span for it in parts) if span for it in astuple(span)]
-    authors = sorted({name for each in parts for name in each.reporters.authors})
+    first = parts[0]
+    whole = _total(each.figures for each in own.values())
+    times = [it for span in (twin.span for twin in parts) if span for it in astuple(span)]
+    authors = sorted({name for twin in parts for name in twin.reporters.authors})
     return replace(
         first,
         **{name: getattr(whole, name) for name in ("count", "min", "max", "sum", "mean")},
         increase=whole.increase,
         span=Span(min(times), max(times)) if times else None,
-        reporters=Reporters(tuple(authors), all(each.reporters.complete for each in parts)),
+        reporters=Reporters(tuple(authors), all(twin.reporters.complete for twin in parts)),
         unconverted=_as_recorded(parts, whole.count),
         corrections=sum(
             corrections.count_in(view, first.id, first.key, it.period) for it in shares
@@ -228,22 +238,24 @@ def _twin(view: View, shares: Sequence[Share], entries: Mapping[Share, Entry]) -
 
 
 def _as_recorded(parts: Sequence[RankedTwin], count: int) -> Unconverted | None:
-    if len(parts) == 1 or not any(each.unconverted for each in parts):
+    if len(parts) == 1 or not any(twin.unconverted for twin in parts):
         return parts[0].unconverted
     own = [
-        it.unconverted or Unconverted((it.unit,), it.min, it.max, it.sum, it.mean) for it in parts
+        twin.unconverted or Unconverted((twin.unit,), twin.min, twin.max, twin.sum, twin.mean)
+        for twin in parts
     ]
-    units, total = {name: None for it in own for name in it.units}, sum(it.sum for it in own)
+    units = {name: None for it in own for name in it.units}
+    total = sum(it.sum for it in own)
     extremes = min(it.min for it in own), max(it.max for it in own)
     return Unconverted(tuple(units), *extremes, total, total / max(count, 1))
 
 
 def _member(entries: Mapping[Share, Entry]) -> RankedMember:
-    whole = _total(each.figures for each in entries.values())
+    whole = _total(entry.figures for entry in entries.values())
     return RankedMember(
         min(entries).member,
-        len({each.twin_id for each in entries}),
+        len({entry.twin_id for entry in entries}),
         *(whole.count, whole.min, whole.max, whole.sum, whole.mean, whole.increase),
-        min(it.twin_id for it in entries.values() if it.figures.min == whole.min),
-        min(it.twin_id for it in entries.values() if it.figures.max == whole.max),
+        min(entry.twin_id for entry in entries.values() if entry.figures.min == whole.min),
+        min(entry.twin_id for entry in entries.values() if entry.figures.max == whole.max),
     )

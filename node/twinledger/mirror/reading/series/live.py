@@ -76,17 +76,17 @@ NOTHING_AWAITED: Final = Awaited()
 
 def warnings(view: View, twin_ids: Sequence[str], *, is_wanted: bool) -> Iterator[str]:
     """Yields which private series a stream of some twins, or of all, leaves out."""
-    series = [each for twin_id in twin_ids for each in bindings.of_twin(view, twin_id)]
+    series = [bound for twin_id in twin_ids for bound in bindings.of_twin(view, twin_id)]
     if is_wanted:
         _require_lake(view, series)
     if not is_wanted and (series if twin_ids else view.has_private_series):
         yield "Private samples are left out. Their readers get them with twin= and private=true."
-    elif closed := {f"{each.key} of {each.twin_id}" for each in series if each.hidden}:
+    elif closed := {f"{bound.key} of {bound.twin_id}" for bound in series if bound.hidden}:
         yield f"Private samples that are for other readers are left out: {some_of(closed)}."
 
 
 def _require_lake(view: View, series: Sequence[Bound]) -> None:
-    if any(bindings.needs_extra(view, each.bindings) for each in series):
+    if any(bindings.needs_extra(view, bound.bindings) for bound in series):
         raise gaps.extra_needed()
 
 
@@ -104,14 +104,16 @@ def after(
     Raises:
         LedgerError: ANSWER_TOO_LARGE or MISSING_EXTRA.
     """
-    every = [it for each in {*twin_ids} for it in bindings.of_twin(view, each)]
+    every = [bound for each in {*twin_ids} for bound in bindings.of_twin(view, each)]
     _require_lake(view, every)
-    if not (series := [each for each in every if each.readable]):
+    if not (series := [bound for bound in every if bound.readable]):
         return [], end, NOTHING_AWAITED
     if view.lake.height < start.height:
         return [], start, awaited._replace(given_up=None)
     heights = view.lake.arrivals(awaited.version) if awaited.sent else set()
-    due = sorted(it for it in awaited.sent if it.height in heights or it in awaited.due)
+    due = sorted(
+        cursor for cursor in awaited.sent if cursor.height in heights or cursor in awaited.due
+    )
     batch = _Batch(view, series, awaited)
     if due:
         batch.add_late(due[0], end := start)
@@ -138,14 +140,17 @@ class _Batch:
     """Collects updates, without the parts that a stream has sent."""
 
     def __init__(self, view: View, series: list[Bound], awaited: Awaited) -> None:
-        self._view, self._series = view, {each.number: each for each in series}
-        self._earlier, self._missing = awaited.sent, set(awaited.sent)
+        self._view = view
+        self._series = {bound.number: bound for bound in series}
+        self._earlier = awaited.sent
+        self._missing = set(awaited.sent)
         self._sent = defaultdict[Cursor, set[Hashable]](set)
         self._updates: dict[tuple[Cursor, int], PrivateUpdate] = {}
 
     def add(self, start: Cursor, end: Cursor) -> bool:
         """Adds all after one cursor up to another, unless that is too much; returns if it did."""
-        view, series = self._view.at(end.height), [*self._series.values()]
+        view = self._view.at(end.height)
+        series = [*self._series.values()]
         previous = _last_whole(start)
         rows = log.recorded_after(view, series, previous, ROWS_MAX + 1)
         changed = changes.newest(view, series, ALWAYS, None, ROWS_MAX + 1, after_height=previous)
@@ -174,10 +179,13 @@ class _Batch:
         before = Cursor(at.height, at.index - 1) if at.index else Cursor(at.height - 1, WHOLE_BLOCK)
         if not self.add(before, at):
             raise LedgerError(Code.ANSWER_TOO_LARGE, _TOO_MANY)
-        late = {(t, number) for (_, number), it in self._updates.items() for t in it.times_us}
+        late = {
+            (t, number) for (_, number), update in self._updates.items() for t in update.times_us
+        }
         if not late:
             return
-        period, series = Period(min(late)[0], max(late)[0] + 1), self._series.values()
+        period = Period(min(late)[0], max(late)[0] + 1)
+        series = self._series.values()
         changed = changes.newest(
             self._view, series, period, None, ROWS_MAX + 1, after_height=at.height - 1
         )
@@ -193,14 +201,15 @@ class _Batch:
         doubted = cache(lambda number: gaps.doubted_days(self._view, self._series[number]))
         for (_, number), own in self._updates.items():
             if doubted(number):
-                times_us = (*own.times_us, *(each.time_us for each in own.corrections))
-                days = {each // DAY_US for each in times_us}
-                own.gaps.extend(it for it in doubted(number) if it.from_us // DAY_US in days)
+                times_us = (*own.times_us, *(correction.time_us for correction in own.corrections))
+                days = {time_us // DAY_US for time_us in times_us}
+                own.gaps.extend(gap for gap in doubted(number) if gap.from_us // DAY_US in days)
         return [self._updates[key] for key in sorted(self._updates)]
 
     def awaited(self, due: Sequence[Cursor]) -> Awaited:
         """Returns the newest transactions that still lack a part."""
-        result, room = {}, ROWS_MAX
+        result = {}
+        room = ROWS_MAX
         for at in sorted(self._missing, reverse=True)[:_AWAITED_MAX]:
             sent = self._sent[at].union(self._earlier.get(at, ()))
             if (room := room - len(sent)) >= 0:

@@ -57,7 +57,8 @@ def keys_below(view: View, twin_id: str, path: str, limit: int) -> list[str]:
     """Returns the first properties that a twin has ever had below a path."""
     keys: list[str] = []
     query = select(_CHANGES.key).where(_CHANGES.twin_id == twin_id, _CHANGES.key < f"{path}0")
-    query, previous = query.order_by(_CHANGES.key).limit(1), f"{path}/"
+    query = query.order_by(_CHANGES.key).limit(1)
+    previous = f"{path}/"
     # One lookup for each key, because DISTINCT would read every value that each has had.
     while len(keys) < limit and (previous := view.scalar(query.where(_CHANGES.key > previous))):
         keys.append(previous)
@@ -94,7 +95,8 @@ def version_before(view: View, twin_id: str, height: int, transaction_index: int
         UNION ALL SELECT version FROM twins WHERE twin_id = ?"""
     query = """SELECT height, transaction_index FROM updates WHERE twin_id = ? AND version <= ?
         ORDER BY version DESC LIMIT 1"""
-    low, high = 0, max(it[0] or 0 for it in all_rows(view.connection, newest, twin_id, twin_id))
+    low = 0
+    high = max(row[0] or 0 for row in all_rows(view.connection, newest, twin_id, twin_id))
     middle = high  # most questions are about the present
     while low < high:
         rows = all_rows(view.connection, query, twin_id, middle)
@@ -120,7 +122,8 @@ def value_at(
             value = _decoded(view, row.json) if row.json else changed_value(view, twin_id, row)
             return PastValue(value, row.version, row.time_us)
     else:
-        series, until = key.removeprefix(SERIES_PREFIX), (0, block_time_us + SAMPLE_LEAD_US_MAX + 1)
+        series = key.removeprefix(SERIES_PREFIX)
+        until = (0, block_time_us + SAMPLE_LEAD_US_MAX + 1)
         need = Need(twin_id, until, Take.LAST, series=series, versions=range(version + 1))
         table = sample_values.at_version(view, "value_at", need, version)
         sample = table.c

@@ -98,20 +98,21 @@ def plot(
 ) -> Plot:
     """Returns the plot of a series or property. It raises as `samples.chart` does."""
     chart = samples.chart(view, twin_id, path, from_us=from_us, to_us=to_us, zone=zone, unit=unit)
-    count, period = sum(each.count for each in chart.buckets), Period.of(from_us, to_us)
+    count = sum(bucket.count for bucket in chart.buckets)
+    period = Period.of(from_us, to_us)
     replaced = _replaced(view, chart, period) if chart.corrections else ()
     if not count:
         return Plot(chart, replaced=replaced)
     examined = count <= EXAMINED_MAX
     readings = (_every if examined else _overtaken)(view, chart, period)
     points = readings if len(readings) == count <= POINTS_MAX else []
-    marked = [each for each in readings if each.irregular or each.late]
+    marked = [reading for reading in readings if reading.irregular or reading.late]
     return Plot(
         chart,
         tuple(points),
         tuple(marked if points else _one_in_each_bucket(chart, marked)),
-        sum(each.irregular for each in marked),
-        sum(each.late for each in marked),
+        sum(reading.irregular for reading in marked),
+        sum(reading.late for reading in marked),
         examined,
         replaced,
     )
@@ -121,7 +122,8 @@ def plot_or_gaps(
     view: View, twin_id: str, key: str, *, from_us: int | None, to_us: int | None, zone: tzinfo
 ) -> Plot:
     """Like `plot`, but a period that is private or erased as a whole has only gaps and warnings."""
-    series, period = bindings.find(view, twin_id, key), Period.of(from_us, to_us)
+    series = bindings.find(view, twin_id, key)
+    period = Period.of(from_us, to_us)
     try:
         return plot(view, twin_id, key, from_us=from_us, to_us=to_us, zone=zone)
     except LedgerError as error:
@@ -138,8 +140,8 @@ def _replaced(view: View, chart: Chart, period: Period) -> tuple[Replaced, ...]:
     changes, _ = corrections.first_of(view, corrections.readable(view).where(*where), _REPLACED_MAX)
     if log := Log.of(view, chart.twin_id, chart.key):
         private = newest(view, [log.series], period, None, _REPLACED_MAX)
-        changes += [corrections.of_private(view, each) for _, each in private]
-        changes = sorted(changes, key=lambda each: -each.time_us)[:_REPLACED_MAX]
+        changes += [corrections.of_private(view, correction) for _, correction in private]
+        changes = sorted(changes, key=lambda sample: -sample.time_us)[:_REPLACED_MAX]
 
     def number(change: CorrectedSample, value: object) -> float | None:
         converting = conversion(change.unit, chart.unit)
@@ -147,7 +149,10 @@ def _replaced(view: View, chart: Chart, period: Period) -> tuple[Replaced, ...]:
             return None
         return converting.value(float(value)) if isinstance(value, bool) == chart.boolean else None
 
-    return tuple(Replaced(each, number(each, each.old), number(each, each.new)) for each in changes)
+    return tuple(
+        Replaced(sample, number(sample, sample.old), number(sample, sample.new))
+        for sample in changes
+    )
 
 
 def time_of_recent(view: View, twin_id: str, path: str, count: int) -> int | None:
@@ -168,7 +173,8 @@ def time_of_recent(view: View, twin_id: str, path: str, count: int) -> int | Non
 
 def _numbers(view: View, chart: Chart, period: Period) -> Numbers:
     """Returns a chart's numbers in its unit."""
-    numbers, twin_id = Numbers(view, chart.key, chart.boolean), chart.twin_id
+    numbers = Numbers(view, chart.key, chart.boolean)
+    twin_id = chart.twin_id
     used = units.eras_in(numbers, twin_id, units.eras_of(view, twin_id, chart.key), period)
     numbers, change = units.numbers_in(chart.unit, numbers, twin_id, used)
     return numbers if change == SAME else replace(numbers, conversions=((0, change),))
@@ -197,7 +203,8 @@ def _overtaken(view: View, chart: Chart, period: Period) -> list[Reading]:
     """Returns a sample out of order from each of the last hours that have one."""
     if not is_series(chart.key):
         return []
-    numbers, readings = _numbers(view, chart, period), []
+    numbers = _numbers(view, chart, period)
+    readings = []
     drawn = Period(chart.buckets[0].from_us, chart.buckets[-1].to_us)
     hours = arrivals.overtaken(view, chart.twin_id, chart.key, drawn)
     for hour, version in islice(hours, _OVERTAKEN_MAX):
@@ -210,6 +217,6 @@ def _overtaken(view: View, chart: Chart, period: Period) -> list[Reading]:
 
 def _one_in_each_bucket(chart: Chart, marked: Sequence[Reading]) -> list[Reading]:
     """Prefers an irregular reading, and then the one that was recorded last."""
-    ends = [each.to_us for each in chart.buckets]
-    ranked = sorted(marked, key=lambda each: (each.irregular, each.recorded_us))
-    return sorted({bisect_right(ends, each.time_us): each for each in ranked}.values())
+    ends = [bucket.to_us for bucket in chart.buckets]
+    ranked = sorted(marked, key=lambda reading: (reading.irregular, reading.recorded_us))
+    return sorted({bisect_right(ends, reading.time_us): reading for reading in ranked}.values())

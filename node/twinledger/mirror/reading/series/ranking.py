@@ -116,8 +116,10 @@ def rank(
         LedgerError: BAD_FILTER, UNIT_MISMATCH; BAD_REQUEST for too many twins or samples.
     """
     check_limit(limit, RANKED_MAX)
-    period, holders = Period.of(from_us, to_us), dict(holders_of(view, path, where))
-    in_use, private = units_in_use(view, holders), Entrants.of(view, holders)
+    period = Period.of(from_us, to_us)
+    holders = dict(holders_of(view, path, where))
+    in_use = units_in_use(view, holders)
+    private = Entrants.of(view, holders)
     is_comparable = not unit and (by is Statistic.COUNT or len(in_use - {""}) <= 1)
     as_they_are = len(in_use) <= 1 and unit in ("", *in_use) and by is not Statistic.INCREASE
     for boolean in (False, True):
@@ -143,9 +145,9 @@ def rank(
     warnings += (*absentees.warnings(unranked), *absentees.renamed_warning())
     bounds = (each for each in (from_us, to_us) if each is not None)
     needs_values = by is Statistic.INCREASE or boolean or view.is_past
-    needs_values |= any(not is_series(each.key) for each in order.entries)
+    needs_values |= any(not is_series(entry.key) for entry in order.entries)
     needs_values |= any(each.reason is UnrankedReason.NO_VALUES for each in unranked)
-    if needs_values or not order.total or any(each % HOUR_US for each in bounds):
+    if needs_values or not order.total or any(bound % HOUR_US for bound in bounds):
         warnings += arrivals.missing_in(view, period)
     return _answer(figures, order._replace(warnings=warnings), unit, unranked)
 
@@ -155,7 +157,8 @@ def present_warnings(view: View, where: Filter, period: Period) -> tuple[str, ..
 
     Only visible twins that meet the rest of the filter count.
     """
-    where, notes = resolved(view, where), list[str]()
+    where = resolved(view, where)
+    notes = list[str]()
     if where.owner is None and where.custodian is None:
         return ()
     change, entry = schema.changes.c, schema.custody_entries.c
@@ -181,8 +184,10 @@ def present_warnings(view: View, where: Filter, period: Period) -> tuple[str, ..
 def _answer(
     figures: "Figures", order: _Order, unit: str, unranked: tuple[Unranked, ...]
 ) -> Ranking:
-    view, period, private = figures.view, figures.period, figures.private
-    private.among(each.twin_id for each in order.entries).load_details(period)
+    view = figures.view
+    period = figures.period
+    private = figures.private
+    private.among(entry.twin_id for entry in order.entries).load_details(period)
     lacking = gaps.of_fleet(view, private.series.values(), period)
     if view.must_be_whole and lacking:  # a twin without any figure is named as unranked instead
         with_figures = figures.ranked_among(order.closing, sorted(set().union(*lacking.values())))
@@ -190,8 +195,8 @@ def _answer(
             gaps.check_figures(view, [gap], twin_ids & with_figures)
     warnings = order.warnings + gaps.fleet_warnings(lacking)
     warnings += gaps.extra_warnings(view) if private.series and not lacking else ()
-    ranked = tuple(ranked_twin(view, period, each) for each in order.entries)
-    named = {each.unit for each in ranked} - {""} or {unit}
+    ranked = tuple(ranked_twin(view, period, entry) for entry in order.entries)
+    named = {twin.unit for twin in ranked} - {""} or {unit}
     common = "" if len(named) > 1 else min(named)
     return Ranking(ranked, order.total, view.height, common, warnings, unranked, merged(lacking))
 
@@ -209,8 +214,8 @@ def latest_us(
         last = own.order_by(time_us.desc()).limit(1).scalar_subquery().label("last")
         times.append(view.scalar(select(func.max(ids.add_columns(last).subquery().c.last))))
         private = Entrants.of(view, {key: ids}).sums(Period.of(from_us, to_us))
-        times += [each.latest_us for each in private.values()]
-    return max((each for each in times if each is not None), default=None)
+        times += [sums.latest_us for sums in private.values()]
+    return max((time for time in times if time is not None), default=None)
 
 
 def is_a_value(view: View, name: str, where: Filter) -> bool:
@@ -232,7 +237,8 @@ def holders_of(view: View, path: str, where: Filter) -> Iterator[tuple[str, Sele
 
 def units_in_use(view: View, holders: dict[str, Select[Any]]) -> set[str]:
     """Returns the units of all models that the twins have had; "" stands for none."""
-    change, models = schema.changes.c, models_of(view)
+    change = schema.changes.c
+    models = models_of(view)
     query = select(change.text).where(change.key == "model", change.height <= view.height)
     return {
         models.unit(model, key)
@@ -259,10 +265,11 @@ class Figures(NamedTuple):
             return public
         if public.total:
             both = self._among([*private]).stored(by, len(private), ascending, unit)
-        for each in both.entries:
-            private[each.twin_id] = buckets.joined(each.figures, private[each.twin_id])
-        series, sign = self.private.series, 1 if ascending else -1
-        entries = [Entry(name, series[name].key, it, unit) for name, it in private.items()]
+        for entry in both.entries:
+            private[entry.twin_id] = buckets.joined(entry.figures, private[entry.twin_id])
+        series = self.private.series
+        sign = 1 if ascending else -1
+        entries = [Entry(name, series[name].key, bucket, unit) for name, bucket in private.items()]
         entries += [each for each in public.entries if each.twin_id not in private]
         first = heapq.nsmallest(
             limit, entries, key=lambda it: (sign * getattr(it.figures, by), it.twin_id)
@@ -275,8 +282,10 @@ class Figures(NamedTuple):
         if not queries:
             return _Order((), 0)
         twin_id, key, counts, minima, maxima, sums = union_all(*queries).subquery().c
-        count, total = func.sum(counts), func.sum(sums)
-        least, greatest = func.min(minima), func.max(maxima)
+        count = func.sum(counts)
+        total = func.sum(sums)
+        least = func.min(minima)
+        greatest = func.max(maxima)
         mean = case((func.abs(total) < TINY, total), else_=total / cast(count, Double))
         figure = dict(zip(Statistic, (count, least, greatest, mean, total), strict=False))[by]
         rows = self.view.rows(
@@ -304,7 +313,8 @@ class Figures(NamedTuple):
         closing = list[Entry]()
         if is_counter and not self.boolean and total <= most:
             closing = self._only_closing({each.twin_id for each in entries}, most + 1)
-            entries, total = [*entries, *closing], total + len(closing)
+            entries = [*entries, *closing]
+            total = total + len(closing)
         if total > most:
             if is_counter or not is_comparable:
                 kind = "by increase" if is_counter else "across units"
@@ -320,7 +330,7 @@ class Figures(NamedTuple):
         histories = [*self.histories(entries, is_counter=is_counter)]
         counts = Counter(entry.unit for entry, _, _ in histories)
         unit, warnings = common_unit(counts, wanted, may_differ=is_comparable)
-        results = [self.converted(*each, unit or each[0].unit) for each in histories]
+        results = [self.converted(*history, unit or history[0].unit) for history in histories]
         converted = sorted((entry for entry, _ in results), key=lambda each: each.twin_id)
         converted.sort(key=lambda each: getattr(each.figures, by) or 0, reverse=not ascending)
         doubts = {entry.twin_id: each for entry, each in results}
@@ -330,7 +340,7 @@ class Figures(NamedTuple):
     def ranked_among(self, closing: frozenset[str], twin_ids: Sequence[str]) -> frozenset[str]:
         """Returns those of some twins that have a figure, and the `closing` ones."""
         order = self._among(twin_ids).first(Statistic.COUNT, len(twin_ids), ascending=True)
-        return closing.union(each.twin_id for each in order.entries)
+        return closing.union(entry.twin_id for entry in order.entries)
 
     def _among(self, twin_ids: Sequence[str]) -> "Figures":
         listed = listed_ids(self.view, twin_ids)
@@ -344,10 +354,10 @@ class Figures(NamedTuple):
         end = self._replace(period=end_of(self.period))
         earlier = Period.of(None, self.period.to_us)
         return [
-            each._replace(figures=replace(each.figures, count=0))
-            for each in end.first(Statistic.COUNT, limit, ascending=True).entries
-            if each.twin_id not in others
-            and buckets.has_numbers(Numbers(self.view, each.key), each.twin_id, earlier)
+            entry._replace(figures=replace(entry.figures, count=0))
+            for entry in end.first(Statistic.COUNT, limit, ascending=True).entries
+            if entry.twin_id not in others
+            and buckets.has_numbers(Numbers(self.view, entry.key), entry.twin_id, earlier)
         ]
 
     def twin_with_others(self) -> str | None:
@@ -399,7 +409,8 @@ class Figures(NamedTuple):
         if {era.unit for era in used} - {"", unit}:
             recorded = figures.min, figures.max, figures.sum, figures.mean
             unconverted = Unconverted(tuple(era.unit for era in used), *recorded)
-        period, doubts = self.period, buckets.Doubts()
+        period = self.period
+        doubts = buckets.Doubts()
         numbers = Numbers(self.view, key, self.boolean)
         numbers, change = units.numbers_in(unit, numbers, twin_id, used)
         if numbers.conversions:
@@ -418,8 +429,9 @@ def common_unit(
 ) -> tuple[str, tuple[str, ...]]:
     """Returns the unit for twins that have these, and warnings. Raises UNIT_MISMATCH."""
     names = sorted(counts.keys() - {""})
-    unit, warnings = wanted or max(names, key=counts.__getitem__, default=""), list[str]()
-    if not all(conversion(each, unit) for each in names):
+    unit = wanted or max(names, key=counts.__getitem__, default="")
+    warnings = list[str]()
+    if not all(conversion(name, unit) for name in names):
         if may_differ:
             return "", (f"The twins have {listing(names)}; each one's figures are in its `unit`.",)
         detail = f"the twins have values in {listing(names)}, and not all convert to {unit}"

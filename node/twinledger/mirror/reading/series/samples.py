@@ -111,7 +111,8 @@ def page(
     check_limit(limit, PAGE_MAX)
     question = (twin_id, path, from_us, to_us, *_losses(view, twin_id, path))
     paging = Paging.resume(view, after, question, int, int, int)
-    twin, period = view.twin(twin_id), Period.of(from_us, to_us)
+    twin = view.twin(twin_id)
+    period = Period.of(from_us, to_us)
     key = readable_key(paging.view, twin, path)
     if key is None:
         return replace(paging.page([], None), warnings=(*in_objects(view, twin, path),))
@@ -175,8 +176,10 @@ def _public_entries(
 ) -> Iterator[_Entry]:
     rest = max([period.from_us, *(paging.position or ())[:1]]), period.to_us
     need = Need(twin_id, rest, Take.FIRST, limit + 1)  # the previous page may have the first time
-    view, rows = paging.view, Rows.logged(paging.view, key, need)
-    table, order = rows.table, rows.order()
+    view = paging.view
+    rows = Rows.logged(paging.view, key, need)
+    table = rows.table
+    order = rows.order()
     query = _with_values_and_authors(view, rows, twin_id, key)
     query = query.where(period.includes(table.c.time_us))
     if paging.position:
@@ -205,7 +208,8 @@ def _public_entries(
 def _private_sample(
     log: Log, row: Logged, eras: Sequence[units.Era], marks: tuple[bool, bool]
 ) -> Sample:
-    value, recorded_us = latest.value_of(log.view, log.series, row), log.origin(row).block_time_us
+    value = latest.value_of(log.view, log.series, row)
+    recorded_us = log.origin(row).block_time_us
     return Sample(
         *(row.time_us, value.value, 0, value.origin.authors),
         *(recorded_us, recorded_us - row.time_us > arrivals.LATE_US, *marks),
@@ -216,7 +220,8 @@ def _private_sample(
 
 
 def _with_values_and_authors(view: View, rows: Rows, twin_id: str, key: str) -> Select[Any]:
-    table, update = rows.table, alias(schema.updates, "page")
+    table = rows.table
+    update = alias(schema.updates, "page")
 
     def of_update(name: str) -> Sql:
         same = update.c.twin_id == twin_id, update.c.version == table.c.version
@@ -266,13 +271,15 @@ def chart(
             too many buckets.
     """
     check_limit(points, BUCKETS_MAX, "points")
-    twin, period = view.twin(twin_id), Period.of(from_us, to_us)
+    twin = view.twin(twin_id)
+    period = Period.of(from_us, to_us)
     key = readable_key(view, twin, path)
     span = span_in(view, twin_id, key, period) if key else None
     are_days = steps is not None and steps.length_us >= DAY_US
     steps = steps or _round_steps(span, points, zone)
     check_limit(steps.length_us, INT_MAX, "the length of a bucket")
-    named, tz = key or keys_of(path)[0], zone_name(steps.zone)
+    named = key or keys_of(path)[0]
+    tz = zone_name(steps.zone)
     empty = Chart(twin_id, named, "", steps.length_us, (), view.height, tz)
     if key is None:
         return replace(empty, warnings=(*in_objects(view, twin, path),))
@@ -423,7 +430,8 @@ def _last_reports(
     view: View, twin_id: str, key: str, period: Period, need: Need
 ) -> tuple[list[str], int]:
     """Returns the authors of the values that are examined, and their number, plus 1 for more."""
-    rows, update = Rows.logged(view, key, need), alias(schema.updates, "reporters_in")
+    rows = Rows.logged(view, key, need)
+    update = alias(schema.updates, "reporters_in")
     time_us = rows.table.c.time_us
     source = rows.table.c.version if is_series(key) else rows.table.c.authors
     newest = rows.of(twin_id, source).where(period.includes(time_us)).order_by(time_us.desc())
@@ -464,7 +472,8 @@ def span_in(view: View, twin_id: str, key: str, period: Period) -> Span | None:
 def readable_key(view: View, twin: TwinRecord, path: str) -> str | None:
     """Returns the key that has a value, or else one that had values; None if there is neither."""
     keys = [key for key in keys_of(path) if view.visibility.reads(twin.twin_id, key)]
-    moment, twin_id = Moment.of(view), literal(twin.twin_id)
+    moment = Moment.of(view)
+    twin_id = literal(twin.twin_id)
     present = (key for key in keys if view.scalar(select(moment.has(twin_id, [key]))))
     former = (
         key

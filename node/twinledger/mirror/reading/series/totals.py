@@ -87,7 +87,7 @@ def of_series(
     gaps.check_figures(view, lacking, [twin_id])
     ranges = _ranges(period, steps) if steps else []
     parts = tuple(_parts(view, twin_id, series, period, hourly=hourly))
-    buckets = tuple(combined([*_parts(view, twin_id, series, each)]) for each in ranges)
+    buckets = tuple(combined([*_parts(view, twin_id, series, span)]) for span in ranges)
     if log := Log.of(view, twin_id, SERIES_PREFIX + series):
         parts, buckets = (tuple(_with_private(log, each, period)) for each in (parts, buckets))
     whole = combined(parts)
@@ -119,10 +119,11 @@ def _of_holding(
     steps: Steps | None,
 ) -> SeriesTotals:
     key, (shares, texts) = SERIES_PREFIX + series, holding.cut(view, [twin_id], period)
-    log, private = Log.of(view, twin_id, key), bindings.find(view, twin_id, key)
+    log = Log.of(view, twin_id, key)
+    private = bindings.find(view, twin_id, key)
 
     def parts_in(outer: Period, *, hourly: bool = False) -> Iterator[Totals]:
-        for part in filter(None, (each.period.within(outer) for each in shares)):
+        for part in filter(None, (share.period.within(outer) for share in shares)):
             parts = [*_parts(view, twin_id, series, part, hourly=hourly)]
             yield from _with_private(log, parts, part) if log else parts
 
@@ -131,9 +132,13 @@ def _of_holding(
         return replace(whole, from_us=outer.from_us, to_us=outer.to_us, digest=b"")
 
     parts = tuple(parts_in(period, hourly=hourly))
-    buckets = [whole_of(it, [*parts_in(it)]) for it in (_ranges(period, steps) if steps else ())]
-    lacking = [gap for it in shares if private for gap in gaps.of_series(view, private, it.period)]
-    if private and shares and not any(each.count for each in parts):  # refuse if all is closed
+    buckets = [
+        whole_of(span, [*parts_in(span)]) for span in (_ranges(period, steps) if steps else ())
+    ]
+    lacking = [
+        gap for share in shares if private for gap in gaps.of_series(view, private, share.period)
+    ]
+    if private and shares and not any(totals.count for totals in parts):  # refuse if all is closed
         samples.gaps_in(view, twin_id, key, Period(parts[0].from_us, parts[-1].to_us))
     gaps.check_figures(view, lacking, [twin_id])
     whole = whole_of(period, parts)
@@ -148,14 +153,16 @@ def _with_private(log: Log, parts: Sequence[Totals], period: Period) -> Iterator
     """Yields the totals of a period's parts with their private samples."""
     rows = log.between([each.from_us for each in parts], period) if parts else ()
     figures: dict[int, tuple[Any, ...]] = {row[0]: (*row[1:5], row[5] or 0.0) for row in rows}
-    for each in parts:
-        changes = log.changes(Period(each.from_us, each.to_us))
+    for totals in parts:
+        changes = log.changes(Period(totals.from_us, totals.to_us))
         private = replace(
-            Totals(each.from_us, each.to_us, *figures.get(each.from_us, ())),
+            Totals(totals.from_us, totals.to_us, *figures.get(totals.from_us, ())),
             corrections=len(changes),
-            revisions=len({(it.time_us // HOUR_US, it.slot, it.segment) for it in changes}),
+            revisions=len(
+                {(change.time_us // HOUR_US, change.slot, change.segment) for change in changes}
+            ),
         )
-        yield combined([each, private]) if private.count or changes else each
+        yield combined([totals, private]) if private.count or changes else totals
 
 
 def warnings(view: View, twin_id: str, series: str, whole: Totals) -> tuple[str, ...]:
@@ -176,7 +183,8 @@ def warnings(view: View, twin_id: str, series: str, whole: Totals) -> tuple[str,
 
 
 def _ranges(period: Period, steps: Steps) -> list[Period]:
-    ranges, from_us = list[Period](), period.from_us
+    ranges = list[Period]()
+    from_us = period.from_us
     while from_us < period.to_us:
         if len(ranges) == PERIODS_MAX:
             detail = f"more than {PERIODS_MAX:,} buckets; make them longer or the range shorter"
@@ -196,7 +204,7 @@ def _parts(
         yield _of_samples(view, twin_id, series, Period(from_us, start_us))
     if start_us < end_us:
         keys = covering_keys(twin_id, series, start_us, end_us, hourly=hourly)
-        yield from of_periods(keys, _records(view, [each.encode() for each in keys]).get)
+        yield from of_periods(keys, _records(view, [key.encode() for key in keys]).get)
     if end_us < to_us:
         yield _of_samples(view, twin_id, series, Period(end_us, to_us))
 

@@ -45,14 +45,16 @@ def parse_unit(text: str | None) -> str:
 
 def eras_by_twin(view: View, twin_ids: Sequence[str], key: str) -> dict[str, list[Era]]:
     """Returns the units that twins have had at a key. One that is declared later counts before."""
-    change, models = schema.changes.c, models_of(view)
+    change = schema.changes.c
+    models = models_of(view)
     query = select(change.twin_id, change.version, change.height, change.text)
     query = query.where(change.key == "model", change.height <= view.height)
     result: defaultdict[str, list[Era]] = defaultdict(list)
     for start in range(0, len(twin_ids), _TWINS_AT_ONCE):
         some = query.where(change.twin_id.in_(twin_ids[start : start + _TWINS_AT_ONCE]))
         for twin_id, version, height, model in view.rows(some.order_by(change.version)):
-            eras, unit = result[twin_id], models.unit(model, key)
+            eras = result[twin_id]
+            unit = models.unit(model, key)
             if eras and not eras[-1].unit:
                 eras[-1] = eras[-1]._replace(unit=unit)
             elif not eras or eras[-1].unit != unit:
@@ -96,11 +98,12 @@ def eras_in(numbers: Numbers, twin_id: str, eras: Sequence[Era], period: Period)
     if len(eras) == 1:
         return eras
     rows, _ = numbers.logged(Need(twin_id, period, Take.ENDS))
-    version, within = rows.table.c.version, period.includes(rows.table.c.time_us)
+    version = rows.table.c.version
+    within = period.includes(rows.table.c.time_us)
     query = rows.of(twin_id, func.min(version), func.max(version)).where(within)
     used = [index_at(eras, each) for each in numbers.view.row(query) if each is not None]
     if log := Log.of_numbers(numbers, twin_id):
-        used += [index_at(eras, log.model_version(each)) for each in log.heights(period)]
+        used += [index_at(eras, log.model_version(height)) for height in log.heights(period)]
     return eras[min(used) : max(used) + 1] if used else eras[-1:]
 
 
@@ -112,7 +115,8 @@ def versions_of(eras: Sequence[Era], used: Sequence[Era]) -> range:
 
 def own_unit(eras: Sequence[Era], used: Sequence[Era]) -> str:
     """Returns the present unit, unless the last of the used eras cannot be converted to it."""
-    last, present = next((e.unit for e in reversed(used) if e.unit), ""), eras[-1].unit
+    last = next((e.unit for e in reversed(used) if e.unit), "")
+    present = eras[-1].unit
     return present if present and conversion(last, present) else last
 
 

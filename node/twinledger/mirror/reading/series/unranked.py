@@ -100,7 +100,8 @@ class Absentees(NamedTuple):
             with_figures = self.ranked_among(absent)
             for members in by_reason.values():
                 members.difference_update(with_figures)
-        result, seen = [], set[str]()
+        result = []
+        seen = set[str]()
         for reason, members in by_reason.items():
             if own := sorted(members - seen):
                 for twin_id in own[:_NAMED_MAX]:
@@ -114,11 +115,12 @@ class Absentees(NamedTuple):
     def warnings(self, groups: Sequence[Unranked]) -> Iterator[str]:
         """Yields a sentence for each group, except for twins that nobody expects in the ranking."""
         kind = "booleans" if self.boolean else "numbers"
-        for each in groups:
-            if cause := _CAUSES.get(each.reason, "").format(path=self.path, kind=kind):
-                names, more = first_few(each.twins, _NAMED_MAX), each.count - len(each.twins)
+        for group in groups:
+            if cause := _CAUSES.get(group.reason, "").format(path=self.path, kind=kind):
+                names = first_few(group.twins, _NAMED_MAX)
+                more = group.count - len(group.twins)
                 names += f" and {more:,} more" if more else ""
-                names += "" if each.complete else ", and perhaps others"
+                names += "" if group.complete else ", and perhaps others"
                 yield f"Not ranked, since {cause}: {names}."
         if not self.view.visibility.whole:
             yield _RESTRICTED
@@ -129,7 +131,9 @@ class Absentees(NamedTuple):
         That is so if the twin has samples in the period of a series that a migration may have
         dropped, from a model that lacked the ranked series.
         """
-        view, change, models = self.view, schema.changes.c, models_of(self.view)
+        view = self.view
+        change = schema.changes.c
+        models = models_of(self.view)
         renamed = set[str]()
         for key, ids in ((key, ids) for key, ids in self.holders.items() if is_series(key)):
             had = select(change.twin_id).where(change.key == "model", change.height <= view.height)
@@ -141,8 +145,8 @@ class Absentees(NamedTuple):
             kept = set.intersection(*with_it) if with_it else set()
             for model, own in parts.items():
                 dropped = (e for e in own.values() if e.kind == "telemetry" and e.path not in kept)
-                for each in islice(dropped, _SERIES_MAX) if kept and name not in own else ():
-                    has_samples = self._had(SERIES_PREFIX + each.path, change.twin_id, ids)
+                for part in islice(dropped, _SERIES_MAX) if kept and name not in own else ():
+                    has_samples = self._had(SERIES_PREFIX + part.path, change.twin_id, ids)
                     renamed.update(self._first(had, change.text == model, has_samples))
         for twin_id in sorted(renamed)[:_NAMED_MAX]:
             rights.confirm(view, twin_id)
@@ -172,7 +176,9 @@ class Absentees(NamedTuple):
 
     def _of_others(self) -> Iterator[tuple[UnrankedReason, list[str]]]:
         """Yields the twins that lack the path now, and those whose samples were withdrawn."""
-        view, keys, selection = self.view, keys_of(self.path), Selection.of(self.view, self.where)
+        view = self.view
+        keys = keys_of(self.path)
+        selection = Selection.of(self.view, self.where)
         if withdrawn := self._withdrawn(selection.ids()):
             yield UnrankedReason.WITHDRAWN, sorted({*withdrawn} - {*self.ranked_among(withdrawn)})
         if not (others := self._lacking(selection)):
@@ -220,12 +226,13 @@ class Absentees(NamedTuple):
             model = selection.moment.field(ids.selected_columns[0], "model")
             held = select(ids.add_columns(model.label("model")).subquery().c.model).distinct()
             models.update(each for (each,) in self.view.rows(held.limit(COUNTED_MAX)) if each)
-        names = {short_name(each) for each in models}
-        families = (model_scope.family_of(self.view, each) for each in names)
+        names = {short_name(name) for name in models}
+        families = (model_scope.family_of(self.view, name) for name in names)
         return sorted(models.union(*families))[:COUNTED_MAX]
 
     def _withdrawn(self, ids: Select[Any]) -> list[str]:
-        view, key = self.view, next(filter(is_series, keys_of(self.path)), None)
+        view = self.view
+        key = next(filter(is_series, keys_of(self.path)), None)
         if key is None or not sample_values.corrected_height(view):
             return []
         change = schema.corrections.c

@@ -58,12 +58,14 @@ class Bound(NamedTuple):
     @property
     def hidden(self) -> list[SeriesBinding]:
         """The bindings that are not readable, among them the erased ones."""
-        return [it for index, it in enumerate(self.bindings) if index not in self.readable]
+        return [
+            binding for index, binding in enumerate(self.bindings) if index not in self.readable
+        ]
 
 
 def slots_of(series: Iterable[Bound]) -> list[int]:
     """Returns the readable slots of some series."""
-    return [each.slot(position) for each in series for position in each.readable]
+    return [bound.slot(position) for bound in series for position in bound.readable]
 
 
 def may_be_private(view: View, key: str) -> bool:
@@ -122,8 +124,10 @@ def of_key(view: View, key: str) -> list[Bound]:
 
 
 def _of_twins(view: View, key: str, ids: Select[Any]) -> Iterator[Bound]:
-    twin_id, name = ids.selected_columns[0], key.removeprefix(SERIES_PREFIX)
-    series, known = _series_record(view, twin_id, key), dict[bytes, Any]()
+    twin_id = ids.selected_columns[0]
+    name = key.removeprefix(SERIES_PREFIX)
+    series = _series_record(view, twin_id, key)
+    known = dict[bytes, Any]()
     query = ids.add_columns(series, _twin_record(view, twin_id))
     query = query.where(series.is_not(None), rights.reads(view, twin_id, key))
     with closing(streamed(view.connection, query)) as batches:
@@ -144,11 +148,12 @@ def holders(view: View, key: str) -> list[str]:
     """Returns the twins that keep a series private now, ignoring rights."""
 
     def load() -> list[str]:
-        name, ending = schema.records.c.key, f"/{key}".encode()
+        name = schema.records.c.key
+        ending = f"/{key}".encode()
         query = select(name).where(name > PRIVATE_SERIES, name < PRIVATE_SERIES + b"\xff")
         query = query.where(func.substr(name, func.length(name) - len(ending) + 1) == ending)
         ids = (each[len(PRIVATE_SERIES) : -len(ending)].decode() for (each,) in view.rows(query))
-        return [each for each in ids if "/" not in each]
+        return [identifier for identifier in ids if "/" not in identifier]
 
     return view.once((holders, key), load) if may_be_private(view, key) else []
 
@@ -178,18 +183,18 @@ def needs_extra(view: View, bindings: Iterable[SeriesBinding]) -> bool:
     """Returns whether only those libraries keep one of some bindings from the reader."""
     if (lake := view.lake_access) is None or lake.is_installed:
         return False
-    return any(_is_due(view, lake.member, each) for each in bindings)
+    return any(_is_due(view, lake.member, binding) for binding in bindings)
 
 
 def _access(
     view: View, bindings: tuple[SeriesBinding, ...]
 ) -> tuple[tuple[SeriesBinding, ...], tuple[int, ...]]:
-    begun = narrowed([each for each in bindings if each.begun <= view.height])
+    begun = narrowed([binding for binding in bindings if binding.begun <= view.height])
     lake = view.lake_access
     return begun, tuple(
         position
-        for position, each in enumerate(begun)
-        if lake and lake.is_installed and _is_due(view, lake.member, each)
+        for position, binding in enumerate(begun)
+        if lake and lake.is_installed and _is_due(view, lake.member, binding)
     )
 
 

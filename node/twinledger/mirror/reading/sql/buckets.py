@@ -69,10 +69,8 @@ def buckets_of(
     numbers: Numbers, twin_id: str, period: Period, around: Callable[[int], tuple[int, int]]
 ) -> Iterator[Bucket]:
     """Yields the buckets that have numbers; `around` returns the ends of a time's bucket."""
-    public, log = (
-        _public_buckets(numbers, twin_id, period, around),
-        Log.of_numbers(numbers, twin_id),
-    )
+    public = _public_buckets(numbers, twin_id, period, around)
+    log = Log.of_numbers(numbers, twin_id)
     if log is None:
         yield from public
         return
@@ -84,7 +82,8 @@ def buckets_of(
 
 def joined(one: Bucket, other: Bucket) -> Bucket:
     """Returns a bucket with the count, min, max, sum and mean of two."""
-    count, total = one.count + other.count, one.sum + other.sum
+    count = one.count + other.count
+    total = one.sum + other.sum
     extremes = min(one.min, other.min), max(one.max, other.max)
     return Bucket(one.from_us, one.to_us, count, *extremes, total, total / count)
 
@@ -125,7 +124,7 @@ def _public_buckets(
     # The first and the last old bucket go apart, because those between seldom need the lake.
     second_us = around(max(period.from_us, 0))[1]
     borders = second_us, *(max(second_us, it) for it in around(min(old_us, period.to_us) - 1))
-    ends = period.from_us, *(min(each, period.to_us) for each in borders), period.to_us
+    ends = period.from_us, *(min(border, period.to_us) for border in borders), period.to_us
     first, between, last, recent = starmap(Period, pairwise(ends))
     for part, needs in (
         (first, of_one(first)),
@@ -154,9 +153,10 @@ def _read_buckets(
     statement = cache(partial(_statement, numbers, twin_id, needs))
     query = cache(lambda names: statement(names).add_columns(*following))
     times: Sequence[int | None] = execute(select(*following), {"end": period.from_us}).one()
-    while known := [each for each in times if each is not None]:
+    while known := [time for time in times if time is not None]:
         ends = Period.of(*around(min(known)))
-        start, end = max(ends.from_us, period.from_us), min(ends.to_us, period.to_us)
+        start = max(ends.from_us, period.from_us)
+        end = min(ends.to_us, period.to_us)
         names, parts = zip(*pieces(Period(start, end), totals=totals), strict=True)
         bounds = {"start": start, "end": end}
         for index, part in enumerate(parts):
@@ -189,11 +189,12 @@ def _statement(
     ]
     counts, minima, maxima, sums = union_all(*parts).subquery().c
     rows, number = numbers.logged(*needs)
-    time_us, order = rows.table.c.time_us, rows.order()
+    time_us = rows.table.c.time_us
+    order = rows.order()
     one = rows.of(twin_id, number).where(time_us >= _bound("start"), time_us < _bound("end"))
     ends = (one.order_by(*by).limit(1) for by in (order, [each.desc() for each in order]))
     figures = func.sum(counts), func.min(minima), func.max(maxima), func.sum(sums)
-    return select(*figures, *(each.scalar_subquery() for each in ends))
+    return select(*figures, *(end.scalar_subquery() for end in ends))
 
 
 def in_unit(bucket: Bucket, change: Conversion) -> Bucket:
@@ -282,7 +283,7 @@ def with_increases(
     if log := Log.of_numbers(numbers, twin_id):
         by_time = dict(chain(zip(times_us, readings, strict=True), _private(log, period, reach)))
         times_us = sorted(by_time)
-        readings = [by_time[each] for each in times_us]
+        readings = [by_time[time_us] for time_us in times_us]
     first, end = (bisect_left(times_us, each) for each in reach.period)
     if first == end:
         return [*buckets], Doubts()
@@ -293,14 +294,18 @@ def with_increases(
         it.from_us: replace(it, increase=0.0) if it.to_us > times_us[first] else it
         for it in buckets
     }
-    base, lag_us, overreaches = first, _lag_us(numbers), False
+    base = first
+    lag_us = _lag_us(numbers)
+    overreaches = False
     while base + 1 < end:
         from_us, to_us = Period.of(*around(times_us[base + 1] - lag_us))
         last = bisect_left(times_us, to_us + lag_us, base + 1, end) - 1
         increase = exact(levels[last]) - exact(levels[base])
         while corrections and corrections[-1][0] <= last:
             increase += corrections.pop()[1]
-        closing, base_us, last_us = readings[last], times_us[base], times_us[last]
+        closing = readings[last]
+        base_us = times_us[base]
+        last_us = times_us[last]
         bucket = by_start.get(from_us) or Bucket(from_us, to_us, 0, closing, closing, 0.0, closing)
         by_start[from_us] = replace(bucket, increase=float(increase))
         inside_us = last_us - max(base_us, from_us, period.from_us)
@@ -330,12 +335,13 @@ def _readings(
     earlier = times.where(time_us < from_us).order_by(time_us.desc()).subquery()
     later = times.where(time_us >= to_us).order_by(time_us).subquery()
     ends = select(func.min(*earlier.c)), select(func.max(*later.c))
-    first_us, last_us = numbers.view.row(select(*(each.scalar_subquery() for each in ends)))
+    first_us, last_us = numbers.view.row(select(*(end.scalar_subquery() for end in ends)))
     wide = Period(
         from_us if first_us is None else first_us, to_us if last_us is None else last_us + 1
     )
     query = rows.of(twin_id, time_us, number).where(wide.includes(time_us), *known)
-    times_us, readings = array("q"), array("d")
+    times_us = array("q")
+    readings = array("d")
     with numbers.view.connection.execute(
         query.order_by(*rows.order()), execution_options={"yield_per": _BATCH} if is_long else {}
     ) as result:
@@ -354,7 +360,9 @@ def _private(log: Log, period: Period, reach: Reach) -> Iterator[tuple[int, floa
     @cache
     def scaling(height: int) -> tuple[float, float] | None:
         version = log.model_version(height)
-        change = [SAME, *(each for since, each in log.conversions if since <= version)][-1]
+        change = [SAME, *(conversion for since, conversion in log.conversions if since <= version)][
+            -1
+        ]
         return (float(change.factor), float(change.offset)) if version in reach.versions else None
 
     for time_us, number, height in zip(*log.readings(period), strict=True):
@@ -374,7 +382,8 @@ def _explained(
         falls = (index for index in reversed(ends) if readings[index] < readings[index - 1])
         return readings, [(index, Decimal(1)) for index in falls], []
     counter = Counter(times_us, readings, partial(refuse_when_late, numbers.view.connection), kind)
-    corrections, indexes = [], {event: list[int]() for event in Event}
+    corrections = []
+    indexes = {event: list[int]() for event in Event}
     for index, (event, correction) in counter.steps():
         if index in ends:
             indexes[event].append(index)

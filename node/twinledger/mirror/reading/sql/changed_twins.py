@@ -43,7 +43,9 @@ class ChangedTwin(NamedTuple):
         items = self.items[path]
         if not comparisons:
             return (bool(items) or path in self.split) != negated
-        passes = any(each.passes(item, self.model) for each in comparisons for item in items)
+        passes = any(
+            comparison.passes(item, self.model) for comparison in comparisons for item in items
+        )
         return bool(items) and passes != negated
 
     def sort_key(self, path: str) -> str:
@@ -74,7 +76,8 @@ def read(
         paths: The paths whose values are wanted.
         objects: The paths at which to look for objects that were written by fields.
     """
-    moment, twin_id = Moment.of(view), alias(schema.twins, "changed").c.twin_id
+    moment = Moment.of(view)
+    twin_id = alias(schema.twins, "changed").c.twin_id
     sources = {path: sources_of(path) for path in paths}
     columns = {("split", path): _had_fields(moment, twin_id, path) for path in objects}
     for key in sorted({source.key for each in sources.values() for source in each}):
@@ -91,7 +94,7 @@ def read(
             stored = cells.get(("number", key)), cells["json", key]
             every = () if stored == (None, None) else items_of(key, values.sample_of(*stored))
             if chosen := [
-                each for each in superseding[key].get(name, every) if each.field == field
+                item for item in superseding[key].get(name, every) if item.field == field
             ]:
                 private.update([path] if name in superseding[key] else [])
                 return chosen
@@ -109,7 +112,8 @@ def read(
 
 def holders(view: View, passes: Callable[[Item], bool]) -> list[str]:
     """Returns the changed twins of which anything in a readable property passed a test."""
-    moment, result = Moment.of(view), set[str]()
+    moment = Moment.of(view)
+    result = set[str]()
     for table, key, where in _property_keys(view):
         twin_id = table.c.twin_id
         json = moment.change(twin_id, key, lambda t: case((t.c.type != "double", t.c.json)))
@@ -141,7 +145,8 @@ def _had_fields(moment: Moment, twin_id: Sql, path: str) -> Sql:
 
 def _property_keys(view: View) -> Iterator[tuple[FromClause, Sql, Sql]]:
     """Yields the rows that name what twins may have had: what they have, and what was removed."""
-    present, change = alias(schema.properties, "earlier"), alias(schema.changes, "earlier")
+    present = alias(schema.properties, "earlier")
+    change = alias(schema.changes, "earlier")
     yield present, present.c.section + "/" + present.c.path, true()
     is_removed = and_(change.c.type.is_(None), change.c.height > view.height)
     yield change, change.c.key, and_(is_removed, ~change.c.key.startswith(RELATIONSHIP_PREFIX))

@@ -135,11 +135,9 @@ class Counter:
             first = next((index for index in earlier if levels[index - 1] <= levels[end]), 0)
             if first and levels[first - 1] > 0:
                 near = [*levels[max(first - 2, 0) : first], *levels[end : end + 2]]
-                high, spread, least = (
-                    {*levels[first:end]},
-                    max(near) - min(near),
-                    _JITTER * min(near),
-                )
+                high = {*levels[first:end]}
+                spread = max(near) - min(near)
+                least = _JITTER * min(near)
                 # Readings that differ may be a cycle of a counter that starts over.
                 is_total = self._kind is CounterKind.NEVER_RESETS or 0 < spread <= least
                 margin = max(_FAST * spread, least if is_total else _FAST * least)
@@ -150,7 +148,8 @@ class Counter:
         """Yields readings far below a count from which the counter goes on."""
         levels = self.levels
         for first in self._falls():
-            old, low = levels[first - 1], levels[first]
+            old = levels[first - 1]
+            low = levels[first]
             if old - low > _JITTER * old:
                 later = range(first + 1, min(first + _FAR + 1, len(levels)))
                 end = next((index for index in later if levels[index] > (old + low) / 2), first)
@@ -161,7 +160,9 @@ class Counter:
         """Returns whether the count after a dip is the old one, and no new one of a like size."""
         if self._kind is CounterKind.NEVER_RESETS:
             return True
-        old, low, new = self.levels[first - 1], self.levels[first], self.levels[end]
+        old = self.levels[first - 1]
+        low = self.levels[first]
+        new = self.levels[end]
         lows = {*self.levels[first:end]}
         if len(lows) > 1 and not 0 < _LEAP * self._usual(first) < min(lows):
             return False  # it may be counting from 0
@@ -224,13 +225,15 @@ class Counter:
         return next((index for index in near if self.levels[index] >= level), None)
 
     def _is_slight(self, index: int) -> bool:
-        old, new = self.levels[index - 1], self.levels[index]
+        old = self.levels[index - 1]
+        new = self.levels[index]
         if _is_jitter(old, new):
             return True
         return old - new <= _STEP_BACK_MAX * old and old - new <= self._usual(index) < new
 
     def _explain_fall(self, index: int) -> Step:
-        old, new = self.levels[index - 1], self.levels[index]
+        old = self.levels[index - 1]
+        new = self.levels[index]
         if self._kind is CounterKind.RESETS or self._keeps_resetting(index, new / 2):
             return Step(Event.RESET, exact(old))
         if self._is_slight(index):
@@ -251,9 +254,12 @@ class Counter:
 
     def _leaps(self) -> Iterator[tuple[int, Step]]:
         """Yields the rises that dwarf those around them."""
-        levels, last, before = self.levels, len(self.levels) - 1, 0.0
+        levels = self.levels
+        last = len(self.levels) - 1
+        before = 0.0
         for index in range(1, len(levels)):
-            old, new = levels[index - 1], levels[index]
+            old = levels[index - 1]
+            new = levels[index]
             if new > old:
                 beside = max(before, levels[min(index + 1, last)] - new)
                 if new - old > _FAST * beside and (step := self._explain_rise(index)):
@@ -261,7 +267,9 @@ class Counter:
             before = new - old
 
     def _explain_rise(self, index: int) -> Step | None:
-        old, new, paces = self.levels[index - 1], self.levels[index], self._paces(index)
+        old = self.levels[index - 1]
+        new = self.levels[index]
+        paces = self._paces(index)
         if new <= 2 * old:
             is_rebound = max(self.levels[max(index - _FAR, 0) : index]) > (old + new) / 2
             pace = (median_high if is_rebound else max)(paces or [math.inf])
@@ -290,9 +298,12 @@ class Counter:
         """
         self._check_time()
         levels, times_us = self.levels, self._times_us
-        length_us, paces, fallen_from = times_us[index] - times_us[index - 1], [], math.inf
+        length_us = times_us[index] - times_us[index - 1]
+        paces = []
+        fallen_from = math.inf
         for each in range(max(index - _NEAR, 1), min(index + _NEAR + 1, len(levels))):
-            old, new = levels[each - 1], levels[each]
+            old = levels[each - 1]
+            new = levels[each]
             if new < old:
                 fallen_from = old
             elif new > old:

@@ -20,7 +20,8 @@ _ORIGIN: Final = (*_OF_UPDATE, "transaction_id")
 
 def readable_values(moment: Moment, ids: Sequence[str], key: str) -> dict[str, Value]:
     """Returns the readable values at one key, by twin."""
-    moment, twin = moment.among(tuple(ids), key), alias(schema.twins, "values")
+    moment = moment.among(tuple(ids), key)
+    twin = alias(schema.twins, "values")
     if moment.from_history and not is_series(key):
         readable = rights.reads(moment.view, twin.c.twin_id, key)
         return dict(past_parts(moment, twin.c.twin_id, key, twin.c.twin_id.in_(ids), readable))
@@ -50,7 +51,7 @@ def current_properties(
 def _columns(table: FromClause) -> list[Sql]:
     """Returns a table's columns, with only small values; `large` is the length of any other."""
     return [
-        *(each for each in table.columns if each.name not in ("text", "json")),
+        *(column for column in table.columns if column.name not in ("text", "json")),
         large_values.small(table.c.json).label("json"),
         large_values.length(table.c.json).label("large"),
     ]
@@ -109,10 +110,8 @@ def last_samples(moment: Moment, table: FromClause, where: Sql) -> Iterator[tupl
         corrected = null()
     wanted = wanted.add_columns(corrected.label("corrected"), *(table.c[name] for name in _ORIGIN))
     series = wanted.where(where).cte().prefix_with("MATERIALIZED")
-    update, transaction = (
-        alias(schema.updates, "last_samples"),
-        alias(schema.transactions, "last_samples"),
-    )
+    update = alias(schema.updates, "last_samples")
+    transaction = alias(schema.transactions, "last_samples")
     joined = series.outerjoin(
         update, and_(*(update.c[name] == series.c[name] for name in ("twin_id", "version")))
     ).outerjoin(
@@ -160,13 +159,14 @@ def last_sample_columns(moment: Moment, series: FromClause) -> list[Sql]:
 
 def last_sample_of(moment: Moment, twin_id: Sql, key: str) -> list[Sql]:
     """Returns `last_sample_columns` for a twin's series, also for one that was withdrawn later."""
-    rows, series = Rows.current(key), key.removeprefix(SERIES_PREFIX)
+    rows = Rows.current(key)
+    series = key.removeprefix(SERIES_PREFIX)
     columns = last_sample_columns(moment, rows.table)
-    present: list[Sql] = [rows.of(twin_id, each).scalar_subquery() for each in columns]
+    present: list[Sql] = [rows.of(twin_id, column).scalar_subquery() for column in columns]
     if sample_values.corrected_height(moment.view) <= moment.view.height:
         return present
     exists = rows.of(twin_id, rows.table.c.name).exists()
-    earlier = (moment.sample(twin_id, series, attrgetter(f"c.{each.name}")) for each in columns)
+    earlier = (moment.sample(twin_id, series, attrgetter(f"c.{column.name}")) for column in columns)
     return [case((exists, now), else_=then) for now, then in zip(present, earlier, strict=True)]
 
 

@@ -31,7 +31,8 @@ _BATCH: Final = 1_000
 
 def of_links(moment: Moment, links: Sequence[LinkKey]) -> dict[LinkKey, Properties | None]:
     """Returns the properties of those relationships that have any; None if they are left out."""
-    view, result = moment.view, dict[LinkKey, Any]()
+    view = moment.view
+    result = dict[LinkKey, Any]()
     if not links:
         return result
     protocol = view.once(load_protocol, lambda: load_protocol(view.state))

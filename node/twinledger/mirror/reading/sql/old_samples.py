@@ -140,10 +140,11 @@ def moved_extent(view: View, need: Need) -> Extent | None:
         return None
     return Extent(
         range(
-            min(it.first_version for it in stretches), max(it.last_version for it in stretches) + 1
+            min(stretch.first_version for stretch in stretches),
+            max(stretch.last_version for stretch in stretches) + 1,
         ),
-        sum(each.samples for each in stretches if need.includes(each)),
-        sum(each.samples for each in stretches),
+        sum(stretch.samples for stretch in stretches if need.includes(stretch)),
+        sum(stretch.samples for stretch in stretches),
     )
 
 
@@ -152,9 +153,9 @@ def moved_count(view: View, need: Need) -> int:
     if not _may_touch(view, need):
         return 0
     stretches = _stretches(view, need, _windows(view, need))
-    cut = [each for each in stretches if not need.includes(each)]
-    count = sum(each.samples for each in stretches if need.includes(each))
-    return count + sum(int(each[0]) for each in _figures(view, need, cut))
+    cut = [stretch for stretch in stretches if not need.includes(stretch)]
+    count = sum(stretch.samples for stretch in stretches if need.includes(stretch))
+    return count + sum(int(figure[0]) for figure in _figures(view, need, cut))
 
 
 def moved_figures(view: View, need: Need) -> list[tuple[Any, ...]]:
@@ -167,16 +168,17 @@ def moved_figures(view: View, need: Need) -> list[tuple[Any, ...]]:
 def _figures(view: View, need: Need, stretches: Sequence[Stretch]) -> list[tuple[Any, ...]]:
     if not stretches:
         return []
-    lake, row_groups = _lake(), fetched_samples.contents_of(view.connection).row_groups
+    lake = _lake()
+    row_groups = fetched_samples.contents_of(view.connection).row_groups
     parts = lake.read(view.connection, stretches, row_groups)
-    return [lake.figures_of(each, need.period, need.height) for each in parts]
+    return [lake.figures_of(part, need.period, need.height) for part in parts]
 
 
 def _table_for(view: View, needs: Sequence[Need]) -> Table:
     located = {each: _locate(view, each) for each in needs if _may_touch(view, each)}
     if not any(stretches for _, stretches in located.values()):
         return schema.sample_rows
-    _fetch(view, {each for _, stretches in located.values() for each in stretches})
+    _fetch(view, {stretch for _, stretches in located.values() for stretch in stretches})
     for need in needs:
         windows = located[need][0] if need in located else _windows(view, need)
         copied = _execute(view, _COPY, need, windows).rowcount
@@ -208,7 +210,7 @@ def _lacks_an_end(view: View, need: Need) -> bool:
         return False
     start = replace(need, period=(from_us, from_us + 1), take=Take.ALL)
     around = _stretches(view, start, _windows(view, start))
-    return any(it.last_us >= to_us or it.last_height > need.height for it in around)
+    return any(stretch.last_us >= to_us or stretch.last_height > need.height for stretch in around)
 
 
 def _last_height(view: View) -> int:
@@ -222,34 +224,39 @@ def _locate(view: View, need: Need) -> tuple[list[_Window], list[Stretch]]:
     stretches = _stretches(view, need, windows)
     if need.take is Take.ENDS:
         splits = cache(need.splits_hour or (lambda _: False))
-        return windows, [it for it in stretches if not need.includes(it) or splits(it.hour_us)]
+        return windows, [
+            stretch
+            for stretch in stretches
+            if not need.includes(stretch) or splits(stretch.hour_us)
+        ]
     if need.take is Take.FIRST_RECORDED:
         return windows, _first_recorded(need, stretches)
     if need.count == 1:
         return windows, stretches
-    by_id = {each.series_id: each for each in windows}
+    by_id = {window.series_id: window for window in windows}
     for series_id, own in groupby(sorted(stretches), attrgetter("series_id")):
         by_id[series_id] = _narrowed(need, by_id[series_id], [*own])
     return [*by_id.values()], [
-        it
-        for it in stretches
-        if it.last_us > by_id[it.series_id].from_us and it.first_us < by_id[it.series_id].to_us
+        stretch
+        for stretch in stretches
+        if stretch.last_us > by_id[stretch.series_id].from_us
+        and stretch.first_us < by_id[stretch.series_id].to_us
     ]
 
 
 def _narrowed(need: Need, window: _Window, stretches: Sequence[Stretch]) -> _Window:
     """Returns the part of a window in which the stretches alone have enough times."""
     apart = list[Stretch]()
-    for each in filter(need.includes, stretches):
-        if not apart or each.first_us > apart[-1].last_us:  # or they may share times
-            apart.append(each)
+    for stretch in filter(need.includes, stretches):
+        if not apart or stretch.first_us > apart[-1].last_us:  # or they may share times
+            apart.append(stretch)
     count = 0
-    for each in apart if need.take is Take.FIRST else reversed(apart):
-        count += each.samples + 2
+    for stretch in apart if need.take is Take.FIRST else reversed(apart):
+        count += stretch.samples + 2
         if count >= need.count:
             if need.take is Take.FIRST:
-                return window._replace(to_us=min(window.to_us, each.last_us + 1))
-            return window._replace(from_us=max(window.from_us, each.first_us))
+                return window._replace(to_us=min(window.to_us, stretch.last_us + 1))
+            return window._replace(from_us=max(window.from_us, stretch.first_us))
     return window
 
 
@@ -258,7 +265,7 @@ def _first_recorded(need: Need, stretches: list[Stretch]) -> list[Stretch]:
     for last in sorted(filter(need.includes, stretches), key=attrgetter("last_version")):
         count += last.samples
         if count >= need.count:
-            return [each for each in stretches if each.first_version <= last.last_version]
+            return [stretch for stretch in stretches if stretch.first_version <= last.last_version]
     return stretches
 
 
@@ -266,7 +273,7 @@ def _windows(view: View, need: Need) -> list[_Window]:
     """Returns each series' period, up to where the stored samples alone would be enough."""
     ids = view.once((_series_ids, need.twins, need.series), partial(_series_ids, view, need))
     from_us, to_us = (max(0, min(each, INT_MAX)) for each in need.period)
-    windows = [_Window(each, from_us, to_us) for each in ids]
+    windows = [_Window(identifier, from_us, to_us) for identifier in ids]
     if need.take is Take.LAST:
         rows = _execute(view, _NTH_TIME.replace("DIRECTION", "DESC"), need, windows)
         return [_Window(each, from_us if us is None else us, to_us) for each, us in rows]
@@ -298,9 +305,10 @@ def _stretches(view: View, need: Need, windows: Sequence[_Window]) -> list[Stret
 
 
 def _fetch(view: View, stretches: Iterable[Stretch]) -> None:
-    connection, contents = view.connection, fetched_samples.contents_of(view.connection)
-    new = [each for each in stretches if each[:2] not in contents.stretches]
-    if sum(each.samples for each in new) > FETCHED_MAX:
+    connection = view.connection
+    contents = fetched_samples.contents_of(view.connection)
+    new = [stretch for stretch in stretches if stretch[:2] not in contents.stretches]
+    if sum(stretch.samples for stretch in new) > FETCHED_MAX:
         raise _too_many()
     try:
         for part in _lake().read(connection, new, contents.row_groups):
@@ -309,7 +317,7 @@ def _fetch(view: View, stretches: Iterable[Stretch]) -> None:
     except LedgerError as error:
         contents.failure = LedgerError(error.code, error.detail)  # without the frames
         raise
-    contents.stretches.update(each[:2] for each in new)
+    contents.stretches.update(stretch[:2] for stretch in new)
 
 
 def _lake() -> Any:

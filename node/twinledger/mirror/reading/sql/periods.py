@@ -86,7 +86,7 @@ class Numbers:
     def logged(self, *needs: Need) -> tuple[Rows, Sql]:
         """Returns the rows that count, and the number of each. It takes at least one need."""
         kind = Kind.BOOLEANS if self.boolean else Kind.NUMBERS
-        rows = Rows.logged(self.view, self.key, *(replace(each, kind=kind) for each in needs))
+        rows = Rows.logged(self.view, self.key, *(replace(need, kind=kind) for need in needs))
         column = rows.table.c
         number: Sql = column.number
         counts: Sql = number.is_not(None)
@@ -113,7 +113,8 @@ class Numbers:
             return exists
         # The totals of months spare reading the samples of a series that has only numbers.
         table = alias(schema.totals, "has_others")
-        month, series = table.c, self.key.removeprefix(SERIES_PREFIX)
+        month = table.c
+        series = self.key.removeprefix(SERIES_PREFIX)
         months = Rows(table, and_(month.series == series, month.period == "month"))
         near = Period.of(period.from_us - _MONTH_US_MAX, period.to_us).includes(month.from_us)
         mixed = months.of(twin_id, month.from_us).where(near, month["count"] > month.numbers)
@@ -139,9 +140,11 @@ class Numbers:
             statistics = func.count(), func.min(number), func.max(number), func.sum(number)
             return Source(rows, rows.table.c.time_us, statistics)
         table = alias(schema.totals, "source")
-        column, series = table.c, self.key.removeprefix(SERIES_PREFIX)
+        column = table.c
+        series = self.key.removeprefix(SERIES_PREFIX)
         where = and_(column.series == series, column.period == name, column.numbers > 0)
-        count, total = func.sum(column.numbers), func.sum(column.sum)
+        count = func.sum(column.numbers)
+        total = func.sum(column.sum)
         figures = count, func.min(column.min), func.max(column.max), total
         return Source(Rows(table, where), column.from_us, figures)
 
@@ -150,8 +153,8 @@ def converted(number: Sql, version: Sql, conversions: Sequence[tuple[int, Conver
     """Returns a number after the last of the conversions that began no later than its version."""
     scalable = case((func.abs(number) < TINY, 0.0), else_=number)
     first, *later = (
-        (version >= since, scalable * float(each.factor) + float(each.offset))
-        for since, each in conversions
+        (version >= since, scalable * float(conversion.factor) + float(conversion.offset))
+        for since, conversion in conversions
     )
     return case(*later[::-1], else_=first[1]) if later else first[1]
 

@@ -102,7 +102,8 @@ def may_be_written(view: View, twin_id: Sql) -> Sql:
 
 def candidates(view: View) -> CompoundSelect[Any]:
     """Returns a query by indexes for ids that include all that a restricted reader sees."""
-    rule, twin = alias(schema.rules, "candidates"), alias(schema.twins, "candidates")
+    rule = alias(schema.rules, "candidates")
+    twin = alias(schema.twins, "candidates")
     return union_all(
         select(twin.c.twin_id).where(twin.c.owner == view.reader.member),
         select(rule.c.twin_id).where(_applies(view, rule), rule.c.effect == _GRANT),
@@ -124,7 +125,8 @@ def exceptions(view: View) -> CompoundSelect[Any] | None:
 
 def confirm(view: View, twin_id: str, keys: Iterable[str] = ()) -> None:
     """Raises INTERNAL unless the node's rules let the reader see a twin and read these keys."""
-    visibility, twin = view.visibility, TwinId(twin_id)
+    visibility = view.visibility
+    twin = TwinId(twin_id)
     invariant(
         visibility.whole
         or (visibility.knows(twin) and all(visibility.reads(twin, key) for key in keys)),
@@ -183,7 +185,8 @@ def _custodian_subjects(view: View) -> list[str]:
 
 def custodian_of(twin_id: Sql) -> Sql:
     """Returns the member that has a twin now."""
-    twin, custody = alias(schema.twins, "custodian_of"), alias(schema.custody, "custodian_of")
+    twin = alias(schema.twins, "custodian_of")
+    custody = alias(schema.custody, "custodian_of")
     holder = select(custody.c.custodian).where(custody.c.twin_id == twin_id)
     owner = select(twin.c.owner).where(twin.c.twin_id == twin_id)
     return func.coalesce(
@@ -197,8 +200,10 @@ def _is_custodian(view: View, twin_id: Sql) -> Sql:
 
 
 def _fleet_rules_of(view: View, twin_id: Sql) -> Select[Any, Any]:
-    rule, twin = alias(schema.fleet_rules, "of_twin"), alias(schema.twins, "in_fleet")
-    family, sign_off = alias(schema.model_families, "of_twin"), alias(schema.sign_offs, "of_twin")
+    rule = alias(schema.fleet_rules, "of_twin")
+    twin = alias(schema.twins, "in_fleet")
+    family = alias(schema.model_families, "of_twin")
+    sign_off = alias(schema.sign_offs, "of_twin")
     inherits = select(family.c.family).where(
         family.c.model_id == twin.c.model, family.c.family == rule.c.family
     )
@@ -220,7 +225,8 @@ def _fleet_rules_of(view: View, twin_id: Sql) -> Select[Any, Any]:
 
 def _granted_fleets(view: View) -> Select[Any]:
     """Returns a query for the twins of which a fleet rule grants the reader anything."""
-    rule, twin = alias(schema.fleet_rules, "candidates"), alias(schema.twins, "candidates")
+    rule = alias(schema.fleet_rules, "candidates")
+    twin = alias(schema.twins, "candidates")
     family = alias(schema.model_families, "candidates")
     grants = select(rule.c.owner).where(_applies(view, rule), rule.c.effect == _GRANT)
     fleets = union(

@@ -56,12 +56,14 @@ def is_in_name(view: View, twin_id: Sql, word: str) -> Sql:
 
 def _escaped_twins(view: View, word: str) -> tuple[list[str], list[str]]:
     """Returns the escaped ids that have a word only in their name, and only in their escape."""
-    twin_id, folded = schema.twins.c.twin_id, normalize("NFC", word).lower()
+    twin_id = schema.twins.c.twin_id
+    folded = normalize("NFC", word).lower()
     plain = max(re.findall("[a-z0-9]+", folded), key=len, default="")
     query = select(twin_id).where(
         twin_id.contains(MARKER, autoescape=True), twin_id.icontains(plain)
     )
-    named, others = list[str](), list[str]()
+    named = list[str]()
+    others = list[str]()
     for (each,) in view.rows(query):
         is_found = folded in each.lower()
         if is_found != (folded in twin_name(each).lower()):

@@ -75,8 +75,8 @@ class Selection:
         """Returns the selection at a view's height."""
         where, models = resolved(view, where), model_scope.wanted(view, where)
         predicates = tuple(
-            predicate_of(each, declarations.of_path(view, each.path, models))
-            for each in where.conditions
+            predicate_of(condition, declarations.of_path(view, condition.path, models))
+            for condition in where.conditions
         )
         return cls(Moment.of(view), where, predicates, models, within=within)
 
@@ -156,7 +156,7 @@ class Selection:
             tests.append(twin_id.in_(listed_ids(view, self.where.twin_ids)))
         if self.excluded:
             tests.append(moment.field(twin_id, "model").not_in(sorted(self.excluded)))
-        tests += [typed_lookups.holds(view, twin_id, each) for each in self.predicates]
+        tests += [typed_lookups.holds(view, twin_id, predicate) for predicate in self.predicates]
         tests += [search_words.has_word(moment, twin_id, word) for word in self.where.words]
         if moment.from_history:
             tests.append(moment.field(twin_id, "owner").is_not(None))
@@ -166,12 +166,13 @@ class Selection:
 
     def past_twins(self, *paths: str) -> Generator[ChangedTwin]:
         """Yields the twins of a selection of changed ones, with their values at some paths."""
-        view, plain = self.view, replace(self, predicates=())
+        view = self.view
+        plain = replace(self, predicates=())
         candidates = changed_twins.ids(view)
         if self.within is not None:
             candidates = listed_ids(view, self.within)
-        wanted = [*paths, *(each.path for each in self.predicates)]
-        objects = [each.path for each in self.predicates if not each.comparisons]
+        wanted = [*paths, *(predicate.path for predicate in self.predicates)]
+        objects = [predicate.path for predicate in self.predicates if not predicate.comparisons]
         with closing(
             changed_twins.read(view, candidates, plain.includes, wanted, objects)
         ) as twins:
@@ -183,7 +184,8 @@ class Selection:
             return changed_twins.ids(self.view)
         if self.within is not None:
             return listed_ids(self.view, self.within)
-        best, twin = None, alias(schema.twins, "narrowest")
+        best = None
+        twin = alias(schema.twins, "narrowest")
         by_field = [
             select(twin.c.twin_id).where(twin.c[name].in_(wanted))
             for name, wanted in self._fields()
@@ -233,7 +235,8 @@ class Selection:
 
 def ever_with(member: str) -> Ids:
     """Returns a query for the twins that a member owns, or of which it has an entry of custody."""
-    twin, entry = alias(schema.twins, "ever_with").c, alias(schema.custody_entries, "ever_with").c
+    twin = alias(schema.twins, "ever_with").c
+    entry = alias(schema.custody_entries, "ever_with").c
     return union_all(
         select(twin.twin_id).where(twin.owner == member),
         select(entry.twin_id).where(entry.receiver == member),

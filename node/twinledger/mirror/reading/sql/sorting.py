@@ -61,7 +61,8 @@ def following(
     Raises:
         LedgerError: BAD_FILTER for a bad `sort`, BAD_CURSOR or UNIT_MISMATCH.
     """
-    descending, path = sort.startswith("-"), sort.removeprefix("-")
+    descending = sort.startswith("-")
+    path = sort.removeprefix("-")
     if path in ("model", "owner", "retired"):
         detail = f"twins are sorted by id or by a path; a property is reported/{path}"
         raise LedgerError(Code.BAD_FILTER, detail)
@@ -74,7 +75,9 @@ def following(
 
 def _private_positions(selection: Selection, path: str) -> dict[str, Position]:
     """Returns the selected twins whose value at a path is private, and has an order."""
-    view, twin_ids, result = selection.view, set[str](), dict[str, Position]()
+    view = selection.view
+    twin_ids = set[str]()
+    result = dict[str, Position]()
     sources = typed_lookups.in_use(view, path)
     if not any(typed_lookups.private_items(view, each) for each in sources):
         return {}
@@ -117,7 +120,8 @@ def _with_private(
         within = _converted(changes, position) if is_converted else position[:2]
         return sign * ord(position.key[:1] or PRIVATE_KEY), *within
 
-    start, result = after and order(after), []
+    start = after and order(after)
+    result = []
     rest = (it for it in private.values() if not start or search.beyond(order(it), start))
     for each in first(limit, [*_stored(search, public, limit), *rest], key=order):
         if each.twin_id in private:
@@ -130,7 +134,8 @@ def _with_private(
 
 def _stored(search: "_Search", after: Position | None, limit: int) -> list[Position]:
     """Returns the next twins, without those that have a `PRIVATE_KEY`."""
-    path, result = search.path or "", list[Position]()
+    path = search.path or ""
+    result = list[Position]()
     for stage in (*ORDERED_KINDS, UNORDERED) if search.path is not None else (UNORDERED,):
         room = limit - len(result)
         if room and (after is None or stage >= after.key[:1]):
@@ -155,7 +160,7 @@ def _across_units(
     for unit, group in (groups | {base: replace(search.selection, excluded=rest)}).items():
         start = None if after is None else _position_in(changes[unit], *order(after))
         positions = replace(search, selection=group).run(Kind.NUMBER, start, limit)
-        merged += [each._replace(unit=unit) for each in positions]
+        merged += [position._replace(unit=unit) for position in positions]
     return sorted(merged, key=order, reverse=search.descending)[:limit]
 
 
@@ -200,7 +205,9 @@ class _Search:
     def run(self, stage: str, after: Position | None, limit: int) -> list[Position]:
         """Returns the first `limit` twins of a stage after a position."""
         searches = (replace(self, selection=part) for part in self.selection.parts)
-        merged = (each for search in searches for each in search.in_part(stage, after, limit))
+        merged = (
+            position for search in searches for position in search.in_part(stage, after, limit)
+        )
         return (heapq.nlargest if self.descending else heapq.nsmallest)(limit, merged)
 
     def in_part(self, stage: str, after: Position | None, limit: int) -> Iterable[Position]:
@@ -226,8 +233,12 @@ class _Search:
 
     def _own_comparisons(self) -> list[Sequence[Comparison]]:
         """Returns those of each predicate that the value to sort by must pass."""
-        own = (each for each in self.selection.predicates if each.path == self.path)
-        return [each.comparisons for each in own if each.comparisons and not each.negated]
+        own = (predicate for predicate in self.selection.predicates if predicate.path == self.path)
+        return [
+            predicate.comparisons
+            for predicate in own
+            if predicate.comparisons and not predicate.negated
+        ]
 
     def _has_no_others(self) -> bool:
         """Returns whether the last stage is empty: a value that passes has an order, or a list."""
@@ -240,7 +251,11 @@ class _Search:
         """Returns one range of sort keys: of several bounds, SQLite would seek only the first."""
         low, high = kind.value, kind.end
         for comparisons in self._own_comparisons():
-            ranges = [typed_lookups.bounds(each) for each in comparisons if each.kind is kind]
+            ranges = [
+                typed_lookups.bounds(comparison)
+                for comparison in comparisons
+                if comparison.kind is kind
+            ]
             low = max(low, min((start for start, _ in ranges), default=kind.end))
             high = min(high, max((end for _, end in ranges), default=kind.value))
         if after is None:
@@ -268,7 +283,8 @@ class _Search:
             keys = query.cte().prefix_with("MATERIALIZED").c  # or each bound looks the key up
             yield select(keys.sort_key, keys.twin_id)
             return
-        table, preferred = alias(schema.typed_values, "by_value"), list(sources)
+        table = alias(schema.typed_values, "by_value")
+        preferred = list(sources)
         for index, source in enumerate(sources):
             twin_id = table.c.twin_id
             yield select(table.c.sort_key, twin_id).where(
@@ -287,14 +303,16 @@ class _Search:
         # PostgreSQL would test all candidates before it sorts them, so they come in batches.
         # As an expression, the id does not tempt a database to walk a primary key for its order.
         candidate = narrowest.subquery().c.twin_id + ""
-        result, size = list[str](), limit
+        result = list[str]()
+        size = limit
         while len(result) < limit:
             batch = self._ids(select(candidate).where(self._after(candidate, after)), size)
             if batch:
                 result += self._among(batch, limit - len(result))
             if len(batch) < size:
                 break
-            after, size = batch[-1], min(4 * size, _BATCH_MAX)
+            after = batch[-1]
+            size = min(4 * size, _BATCH_MAX)
         return result
 
     def _among(self, batch: Sequence[str], limit: int) -> list[str]:
@@ -309,10 +327,12 @@ class _Search:
         return self._ids(query.where(self.selection.includes(twin_id)), limit)
 
     def _by_walking(self, after: str | None, limit: int) -> list[str]:
-        selection, twin = self.selection, alias(schema.twins, "walked")
+        selection = self.selection
+        twin = alias(schema.twins, "walked")
         twin_id, supersets = twin.c.twin_id, selection.supersets
         query = select(twin_id).where(*self._tests(twin_id), selection.of_twins(twin, None))
-        rest, border = self._after(twin_id, after), None
+        rest = self._after(twin_id, after)
+        border = None
         if supersets:
             ahead = select(twin_id).where(rest, *selection.by_fields(twin))
             border = selection.view.scalar(self._ordered(ahead).offset(WALK).limit(1))

@@ -74,7 +74,7 @@ def private_items(view: View, source: Source) -> dict[str, list[Item]]:
         return {
             twin_id: own
             for twin_id, items in latest.items(view, source.key).items()
-            if (own := [each for each in items if each.field == source.field])
+            if (own := [item for item in items if item.field == source.field])
         }
 
     return view.once((private_items, source, view.height), load)
@@ -88,7 +88,7 @@ def in_use(view: View, path: str) -> dict[Source, list[Kind]]:
 
     def kinds(source: Source) -> list[Kind]:
         private = {
-            it.value.sort_key[0] for own in private_items(view, source).values() for it in own
+            item.value.sort_key[0] for own in private_items(view, source).values() for item in own
         }
         return sorted({*public.get(source, ()), *map(Kind, private)})
 
@@ -106,12 +106,13 @@ def is_public(view: View, twin_id: Sql, source: Source) -> Sql:
 
 def stored(view: View, path: str) -> dict[Source, list[Kind]]:
     """Returns the sources of a path that have rows, each with their kinds. It ignores rights."""
-    return {each: kinds for each in sources_of(path) if (kinds := _stored_kinds(view, each))}
+    return {source: kinds for source in sources_of(path) if (kinds := _stored_kinds(view, source))}
 
 
 def _stored_kinds(view: View, source: Source) -> list[Kind]:
     def load() -> list[Kind]:
-        result, start = list[Kind](), ""
+        result = list[Kind]()
+        start = ""
         while row := bulk.first_row(view.connection, _NEXT_KIND, (*source, start)):
             result.append(Kind(row[0][0]))
             start = result[-1].end
@@ -144,7 +145,8 @@ def greatest(
 
     `private` returns the twins with private values at a source, by what `pick` would be.
     """
-    table, lookups = alias(schema.typed_values, "lookup"), list[Sql]()
+    table = alias(schema.typed_values, "lookup")
+    lookups = list[Sql]()
     for source in sources:
         query = select(func.max(pick(table))).where(table.c.twin_id == twin_id, source.rows(table))
         lookup: Sql = query.correlate_except(table).scalar_subquery()
@@ -201,11 +203,15 @@ def _verdicts(
     view: View, comparisons: Sequence[Comparison], source: Source
 ) -> dict[int, list[str]]:
     """Returns the twins whose private values pass a comparison under 1, and the others under 0."""
-    models = private_models(view, source) if any(each.models for each in comparisons) else {}
+    models = (
+        private_models(view, source) if any(comparison.models for comparison in comparisons) else {}
+    )
 
     def judge(twin_id: str, items: list[Item]) -> int:
         model = models.get(twin_id, "")
-        return int(any(each.passes(item, model) for each in comparisons for item in items))
+        return int(
+            any(comparison.passes(item, model) for comparison in comparisons for item in items)
+        )
 
     return _grouped(view, source, tuple(comparisons), judge)
 
@@ -232,7 +238,9 @@ def holds(view: View, twin_id: Sql, predicate: Predicate) -> Sql:
         return ~present if negated else present
 
     def verdict(table: FromClause) -> Sql:
-        return case((or_(*(passes(view, table, each) for each in comparisons)), 1), else_=0)
+        return case(
+            (or_(*(passes(view, table, comparison) for comparison in comparisons)), 1), else_=0
+        )
 
     result = greatest(view, twin_id, sources, verdict, partial(_verdicts, view, comparisons))
     return result == int(not negated) if sources else false()
@@ -253,12 +261,13 @@ def passes(view: View, table: FromClause, comparison: Comparison) -> Sql:
     if operator is Operator.CONTAINS:
         tests.append(table.c.folded.contains(operands[0].folded, autoescape=True))
     elif ignores_case:
-        tests.append(table.c.folded.in_([each.folded for each in operands]))
+        tests.append(table.c.folded.in_([operand.folded for operand in operands]))
     elif kind is Kind.TEXT and operator is Operator.EQ:
-        tests.append(table.c.text.in_([each.text for each in operands]))
+        tests.append(table.c.text.in_([operand.text for operand in operands]))
     elif kind is Kind.TEXT and operands:
-        order, compare = tuple_(table.c.folded, table.c.text), ORDERINGS[operator]
-        tests.append(or_(*(compare(order, (each.folded, each.text)) for each in operands)))
+        order = tuple_(table.c.folded, table.c.text)
+        compare = ORDERINGS[operator]
+        tests.append(or_(*(compare(order, (operand.folded, operand.text)) for operand in operands)))
     if only_members:
         tests.append(table.c.position > 0)
     if models is not None:
@@ -270,7 +279,7 @@ def passes(view: View, table: FromClause, comparison: Comparison) -> Sql:
 def bounds(comparison: Comparison) -> tuple[str, str]:
     """Returns the least sort key that may pass a comparison, and a text after the greatest."""
     kind, operator = comparison.kind, comparison.operator
-    keys = [each.sort_key for each in comparison.operands]
+    keys = [operand.sort_key for operand in comparison.operands]
     low, high = kind.value, kind.end
     is_strict = operator in (Operator.GT, Operator.LT) and kind is not Kind.TEXT
     if operator in (Operator.EQ, Operator.GT, Operator.GTE):
@@ -288,7 +297,7 @@ def after(key: str) -> str:
 def index_range(key: Sql, comparison: Comparison) -> Sql:
     """Returns a condition on sort keys. It is exact, but for texts, whose keys are beginnings."""
     if comparison.operator is Operator.EQ:
-        return key.in_([each.sort_key for each in comparison.operands])
+        return key.in_([operand.sort_key for operand in comparison.operands])
     low, high = bounds(comparison)
     return and_(key >= low, key < high)
 
@@ -305,7 +314,9 @@ def indexed_ids(view: View, predicate: Predicate) -> Iterator[Select[Any]]:
         if negated or not comparisons:
             yield ids.where(source.rows(table))
             continue
-        for each in {each._replace(models=None): 0 for each in comparisons if each.kind in kinds}:
-            yield ids.where(source.rows(table), index_range(table.c.sort_key, each))
+        for comparison in {
+            each._replace(models=None): 0 for each in comparisons if each.kind in kinds
+        }:
+            yield ids.where(source.rows(table), index_range(table.c.sort_key, comparison))
     if not comparisons and is_split(view, path):
         yield ids.where(below(table.c.key, path))

@@ -46,7 +46,8 @@ def figures(
 
 
 def _public(numbers: Numbers, windows: Sequence[Window]) -> Iterator[Any]:
-    view, has_totals = numbers.view, numbers.have_totals()
+    view = numbers.view
+    has_totals = numbers.have_totals()
     by_source = defaultdict[tuple[str, bool], list[_Piece]](list)
     old = defaultdict[Period, list[str]](list)
     for position, (twin_id, period) in enumerate(windows):
@@ -60,7 +61,10 @@ def _public(numbers: Numbers, windows: Sequence[Window]) -> Iterator[Any]:
         rows, time_us, statistics = numbers.source(name, *needs)
         piece = _listed(view, own).c
         within = time_us >= piece.from_us, time_us < piece.to_us
-        lookups = (rows.of(piece.twin_id, it).where(*within).scalar_subquery() for it in statistics)
+        lookups = (
+            rows.of(piece.twin_id, statistic).where(*within).scalar_subquery()
+            for statistic in statistics
+        )
         yield from view.rows(select(piece.n, *lookups))
 
 
@@ -80,7 +84,8 @@ def _listed(view: View, parts: Sequence[_Piece]) -> Subquery:
 def _private(
     numbers: Numbers, windows: Sequence[Window], private: Mapping[str, Bound]
 ) -> Iterator[Any]:
-    view, series = numbers.view, {it: private[it] for it, _ in windows if it in private}
+    view = numbers.view
+    series = {it: private[it] for it, _ in windows if it in private}
     own = [
         (position, series[twin_id].number, *fleet.in_calendar(period))
         for position, (twin_id, period) in enumerate(windows)

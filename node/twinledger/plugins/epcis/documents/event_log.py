@@ -49,21 +49,23 @@ def is_log_series(name: str) -> bool:
 def may_have_readings(log_id: str, series: str, twin_id: str) -> bool:
     """Returns whether, by its name, a private series of a log may have readings of a twin."""
     names = (*log_id.split(":")[2:], series)
-    if any(each.endswith(UNMEASURED_SUFFIX) for each in names):
+    if any(name.endswith(UNMEASURED_SUFFIX) for name in names):
         return False
-    return has_key(twin_id) or any(each.endswith(UNKEYED_SUFFIX) for each in names)
+    return has_key(twin_id) or any(name.endswith(UNKEYED_SUFFIX) for name in names)
 
 
 def samples_of(event: Event) -> list[str]:
     """Returns the values that keep an event."""
-    raw, texts, start = event.text.encode(), list[str](), 0
+    raw = event.text.encode()
+    texts = list[str]()
+    start = 0
     while start < len(raw):
         texts.append(raw[start : start + _PART_BYTES].decode(errors="ignore"))  # whole characters
         start += len(texts[-1].encode())
     if len(texts) == 1:
         return texts
     digest = digest_of(event.text)
-    return [f"{digest} {number}/{len(texts)} {it}" for number, it in enumerate(texts, start=1)]
+    return [f"{digest} {number}/{len(texts)} {text}" for number, text in enumerate(texts, start=1)]
 
 
 def events_in(values: Iterable[Any]) -> Iterator[Event | None]:

@@ -88,7 +88,7 @@ class Event:
     @property
     def named(self) -> list[str]:
         """Its objects and classes."""
-        return [*dict.fromkeys((*self.objects, *(each[0] for each in self.classes)))]
+        return [*dict.fromkeys((*self.objects, *(kind[0] for kind in self.classes)))]
 
     def location(self, name: str) -> str:
         """Returns the URI of its `readPoint` or `bizLocation`; empty if it has none."""
@@ -97,7 +97,7 @@ class Event:
     def parties(self, side: str) -> list[tuple[str, str]]:
         """Returns the type and URI of each `source`, or each `destination`."""
         entries = items(self.body, f"{side}List", dict)
-        return [(_word(each, "type"), uri(each, side)) for each in entries]
+        return [(_word(entry, "type"), uri(entry, side)) for entry in entries]
 
 
 def read_event(body: Any) -> Event:
@@ -113,7 +113,8 @@ def read_event(body: Any) -> Event:
     if not _OFFSET.fullmatch(offset := typed(body, "eventTimeZoneOffset", str, is_required=True)):
         raise BadEventError("eventTimeZoneOffset is not of the form +01:00", excerpt(offset))
     content = {key: it for key, it in body.items() if key not in _NOT_OF_THE_EVENT}
-    text, digest = json_text(body), digest_of(_canonical(content | {"eventTime": time_us}, 0))
+    text = json_text(body)
+    digest = digest_of(_canonical(content | {"eventTime": time_us}, 0))
     words = _word(body, "bizStep"), _action(body, kind), _word(body, "disposition")
     event = Event(body, text, digest, kind, time_us, *words, *_things(body, kind))
     _check_rest(event)
@@ -144,8 +145,8 @@ def _objects(body: Mapping[str, Any], name: str) -> tuple[str, ...]:
 
 def _classes(body: Mapping[str, Any], name: str) -> tuple[tuple[str, float | None, str], ...]:
     return tuple(
-        (twin_of(uri(each, "epcClass")), number(each, "quantity"), typed(each, "uom", str))
-        for each in items(body, name, dict)
+        (twin_of(uri(item, "epcClass")), number(item, "quantity"), typed(item, "uom", str))
+        for item in items(body, name, dict)
     )
 
 

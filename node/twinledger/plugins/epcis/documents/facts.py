@@ -74,8 +74,8 @@ def _properties(event: Event) -> Iterator[tuple[str, Mapping[str, str]]]:
     subjects = dict.fromkeys(filter(None, (event.parent, *event.objects)))
     yield from product(subjects, groups)
     # The parts of a lot have different locations and dispositions, and the same master data.
-    ilmd = [{key: it for key, it in each.items() if key not in _STATED} for each in groups]
-    yield from product(dict.fromkeys(each[0] for each in event.classes), filter(None, ilmd))
+    ilmd = [{key: it for key, it in group.items() if key not in _STATED} for group in groups]
+    yield from product(dict.fromkeys(kind[0] for kind in event.classes), filter(None, ilmd))
 
 
 def property_groups(event: Event) -> tuple[list[dict[str, str]], int]:
@@ -84,8 +84,11 @@ def property_groups(event: Event) -> tuple[list[dict[str, str]], int]:
     entries = [*zip(_STATED, (event.step, event.disposition, location), strict=True)]
     ilmd = event.body.get("ilmd", {})
     entries += ((_ilmd_path(key), json_text(it)) for key, it in ilmd.items() if it is not None)
-    groups, room, unfit_count, met = list[dict[str, str]](), 0, 0, set[str]()
-    for path, text in (each for each in entries if each[1]):
+    groups = list[dict[str, str]]()
+    room = 0
+    unfit_count = 0
+    met = set[str]()
+    for path, text in (entry for entry in entries if entry[1]):
         size = len(f"{path}{text}".encode()) + _ENTRY_BYTES
         is_full = size > room and len(groups) == _GROUPS_MAX
         if not path or path in met or size > _GROUP_BYTES or is_full:
@@ -132,7 +135,9 @@ def _origins(event: Event) -> Iterator[tuple[str, Mapping[str, str]]]:
     """Relates outputs to inputs, through a twin of the transformation if it is long or large."""
     if event.type != "TransformationEvent":
         return
-    outputs, inputs, process = event.named, event.inputs, event.body.get("transformationID")
+    outputs = event.named
+    inputs = event.inputs
+    process = event.body.get("transformationID")
     pairs: Iterable[tuple[str, str]] = product(outputs, inputs)
     if process or len(outputs) * len(inputs) > max(_PAIRS_MAX, len(outputs) + len(inputs)):
         between = f"transformation:{digest_of(key_name(process)) if process else event.digest}"
@@ -144,13 +149,15 @@ def _origins(event: Event) -> Iterator[tuple[str, Mapping[str, str]]]:
 
 def in_order(facts: Iterable[Fact]) -> list[Fact]:
     """Sorts by time. Within one, things are taken out before they are put in, as in repacking."""
-    return sorted(facts, key=lambda it: (it.time_us, it.get("action") != "DELETE", it.entries))
+    return sorted(
+        facts, key=lambda fact: (fact.time_us, fact.get("action") != "DELETE", fact.entries)
+    )
 
 
 def values_of(fact: Fact) -> dict[str, Any]:
     """Returns the properties that a fact states, by path."""
     values: dict[str, Any] = {name: text for name, text in fact.entries if name in _STATED}
-    for path, text in (each for each in fact.entries if _ILMD_PATH.fullmatch(each[0])):
+    for path, text in (entry for entry in fact.entries if _ILMD_PATH.fullmatch(entry[0])):
         with suppress(ValueError, RecursionError):
             value = json.loads(text)
             is_number = isinstance(value, int | float) and abs(value) < 2**63
@@ -173,8 +180,11 @@ def targets_of(facts: Iterable[Fact]) -> set[tuple[str, str]]:
     """Returns the name and target of each relationship that a twin has after its own facts."""
     held = defaultdict[str, defaultdict[str, dict[str, float]]](lambda: defaultdict(dict))
     for fact in in_order(facts):
-        of_name, target = held[fact.get("relationship")], fact.get("target")
-        action, unit, quantity = fact.get("action"), fact.get("uom"), _quantity(fact)
+        of_name = held[fact.get("relationship")]
+        target = fact.get("target")
+        action = fact.get("action")
+        unit = fact.get("uom")
+        quantity = _quantity(fact)
         if action == "DELETE" and not target:
             of_name.clear()
         elif action == "DELETE" and math.isinf(quantity):
@@ -197,5 +207,7 @@ def _quantity(fact: Fact) -> float:
 
 def last_parent(facts: Iterable[Fact]) -> str:
     """Returns the twin that a thing was last put into or seen in. It has left all earlier ones."""
-    packed = in_order(it for it in facts if it.get("parent") and it.get("action") != "DELETE")
+    packed = in_order(
+        fact for fact in facts if fact.get("parent") and fact.get("action") != "DELETE"
+    )
     return packed[-1].get("parent") if packed else ""

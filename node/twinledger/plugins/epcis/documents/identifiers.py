@@ -78,7 +78,9 @@ def _name(scheme: str, key: str, rest: str) -> str:
 
 
 def _with_check_digit(digits: str) -> str:
-    total = sum(int(it) * (1 if index % 2 else 3) for index, it in enumerate(reversed(digits)))
+    total = sum(
+        int(digit) * (1 if index % 2 else 3) for index, digit in enumerate(reversed(digits))
+    )
     return f"{digits}{-total % 10}"
 
 

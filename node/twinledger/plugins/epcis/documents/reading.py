@@ -86,8 +86,14 @@ class _Context(NamedTuple):
     @classmethod
     def of(cls, value: Any) -> "_Context":
         entries = value if isinstance(value, list) else [value]
-        addresses = (it for it in entries if isinstance(it, str) and not _GS1_CONTEXT.fullmatch(it))
-        terms = {key: it for each in entries if isinstance(each, dict) for key, it in each.items()}
+        addresses = (
+            entry
+            for entry in entries
+            if isinstance(entry, str) and not _GS1_CONTEXT.fullmatch(entry)
+        )
+        terms = {
+            key: it for entry in entries if isinstance(entry, dict) for key, it in entry.items()
+        }
         return cls([*dict.fromkeys(addresses)], terms)
 
     def added_to(self, body: Any) -> Any:
@@ -133,7 +139,8 @@ def _read_document(position: Position, document: Mapping[str, Any]) -> Iterator[
         raise LedgerError(Code.FILE_UNREADABLE, f"{position}: epcisBody has no list eventList")
     if others := len(document.keys() - _OF_DOCUMENTS) + len(body) - 1:
         yield Loss("parts of documents other than events, such as headers and master data", others)
-    context, provenance = _Context.of(document.get("@context")), Provenance.of(position, document)
+    context = _Context.of(document.get("@context"))
+    provenance = Provenance.of(position, document)
     for number, each in enumerate(body["eventList"], start=1):
         yield from _read_event(position, f"event {number}", each, context, provenance)
 

@@ -65,7 +65,7 @@ def sensed(event: Event) -> Sensed:
     for element in items(event.body, "sensorElementList", dict):
         metadata = typed(element, "sensorMetadata", dict)
         shared = {key: metadata[key] for key in ("time", "endTime", "deviceID") if key in metadata}
-        for report in (shared | each for each in items(element, "sensorReport", dict)):
+        for report in (shared | item for item in items(element, "sensorReport", dict)):
             other_count += len(_OTHERS & report.keys())
             other_count += sum(report.get(each, 0) is None for each in _NUMBERS)
             for reading in _readings(report, event.time_us):
@@ -105,10 +105,13 @@ def _readings(report: Mapping[str, Any], event_us: int) -> Iterator[Reading]:
         if (value := number(report, field)) is None:
             continue
         name = _short(_VOCABULARY.sub("", typed(report, "type", str, is_required=True)))
-        name, code = name[0].lower() + name[1:], typed(report, "uom", str)
+        name = name[0].lower() + name[1:]
+        code = typed(report, "uom", str)
         qualifiers = ("component", "chemicalSubstance", "microorganism")
         parts = [name + statistic]
-        parts += (_short(typed(report, each, str)) for each in qualifiers if each in report)
+        parts += (
+            _short(typed(report, qualifier, str)) for qualifier in qualifiers if qualifier in report
+        )
         units = _UNITS.get(name, {})
         unit = next(iter(units.values()), "")
         if code in units and (change := conversion(units[code], unit)):

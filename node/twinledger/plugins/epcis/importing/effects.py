@@ -76,25 +76,31 @@ class Effects:
             facts = [*(things[twin_id].recorded if by_recorded else ()), *own]
             emptied = {it.get("relationship"): at for it, at in own.items() if not it.get("target")}
             moves = (it for it in own if it.get("parent") and it.get("action") != "DELETE")
-            moved = next((own[each] for each in moves), None)
+            moved = next((own[move] for move in moves), None)
             for fact in facts:
-                name, target = fact.get("relationship"), fact.get("target")
+                name = fact.get("relationship")
+                target = fact.get("target")
                 if name and target and (position := own.get(fact) or emptied.get(name)):
                     links.setdefault((twin_id, name, target), position)
                 elif moved and (parent := fact.get("parent")):
                     links.setdefault((parent, CONTAINS, twin_id), moved)
             twin = things[twin_id].twin
-            for each in twin.relationships if twin and twin_id in self.stated else ():
-                if each.name in emptied and each.origin.block_time_us <= _last_us(own, each.name):
-                    links.setdefault((twin_id, each.name, each.target_id), emptied[each.name])
+            for relationship in twin.relationships if twin and twin_id in self.stated else ():
+                if relationship.name in emptied and relationship.origin.block_time_us <= _last_us(
+                    own, relationship.name
+                ):
+                    links.setdefault(
+                        (twin_id, relationship.name, relationship.target_id),
+                        emptied[relationship.name],
+                    )
         return links
 
     async def stage_links(self, things: Things, staging: Staging) -> None:
         """Stages the relationships that hold, and notes the removal of the others."""
         stored = {
-            (thing.id, each.name, each.target_id)
+            (thing.id, relationship.name, relationship.target_id)
             for thing in things.values()
-            for each in (thing.twin.relationships if thing.twin else ())
+            for relationship in (thing.twin.relationships if thing.twin else ())
         }
         stated = {
             (twin_id, fact.get("relationship"), fact.get("target"))
@@ -105,7 +111,9 @@ class Effects:
         for link, position in self.links(things).items():
             if link[0] not in things or link[2] not in things:
                 continue  # an event that is withdrawn creates no twin
-            source, name, target = things[link[0]], link[1], things[link[2]]
+            source = things[link[0]]
+            name = link[1]
+            target = things[link[2]]
             holds = await self.outcomes.holds(source, name, target, is_stored=link in stored)
             is_declared = source.id in self.withdrawn or target.id in self.withdrawn
             if holds and not (link in stored or link in stated or is_declared):
@@ -150,7 +158,7 @@ class Effects:
     async def _differences(self, thing: Thing) -> AsyncIterator[tuple[str, Any]]:
         """Yields the paths that get another value, or None."""
         stored = thing.twin.reported if thing.twin else {}
-        private = {each.path for each in thing.twin.contents} if thing.twin else ()
+        private = {content.path for content in thing.twin.contents} if thing.twin else ()
         for path, value in (await self.outcomes.values(thing)).items():
             if any(overlap(f"reported/{path}", each) for each in private):
                 self.private_paths[f"{path_name(path)} of {twin_name(thing.id)}"] = None
@@ -186,12 +194,16 @@ def _by_twin(entries: Iterable[Entry], *, with_properties: bool) -> _ByTwin:
 
 def _last_us(facts: Iterable[Fact], name: str) -> int:
     """Returns when a twin was last emptied. That also ends what was related by hand until then."""
-    emptying = (it for it in facts if it.get("relationship") == name and not it.get("target"))
-    return max((each.time_us for each in emptying), default=0)
+    emptying = (
+        fact for fact in facts if fact.get("relationship") == name and not fact.get("target")
+    )
+    return max((fact.time_us for fact in emptying), default=0)
 
 
 async def _obstacle(things: Things, link: Link, *, adds: bool) -> str:
-    source, name, target = things[link[0]], link[1], things[link[2]]
+    source = things[link[0]]
+    name = link[1]
+    target = things[link[2]]
     if await things.is_denied(source, f"relationship/{name}/{target.id}"):
         return FOREIGN
     of_ends = adds and (source.obstacle or target.obstacle or source.lacks(Slot.RELATIONSHIP, name))

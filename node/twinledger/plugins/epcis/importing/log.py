@@ -114,7 +114,7 @@ class Log:
         values = [value for _, value in own]
         events = [*filter(None, events_in(values))]
         self.events |= {each.identity: each for each in events}
-        if any(each.name == series for each in twin.private_series):
+        if any(private_series.name == series for private_series in twin.private_series):
             self.private.update(each.key for each in events)
         by_author = defaultdict[str, list[Any]](list)
         for time_us, value in own:
@@ -133,7 +133,7 @@ class Log:
         if self.is_own(event):
             return True
         identities = [await self._origins.identity(it) for it in self.authors[event.identity]]
-        return any(each.role in KEEPERS for each in identities)
+        return any(identity.role in KEEPERS for identity in identities)
 
     def doubted_writers(self, event: Event) -> set[str] | None:
         """Returns the known writers of an unfounded declaration of a packing or a hand-over."""
@@ -166,7 +166,8 @@ class Log:
         has_model = bool(agreed.rules.require_models) or any(
             each.model.startswith(CHECKED_PREFIX) for each in self.twins.values()
         )
-        first_id, series = LOG_PREFIX + self.member, PUBLIC_SERIES
+        first_id = LOG_PREFIX + self.member
+        series = PUBLIC_SERIES
         if privacy.is_asked:  # a series has one list of readers
             terms = f"{sorted(privacy.readers or ())} {privacy.keep_days}"
             name = PRIVATE_PREFIX + digest_of(terms)[:8]
@@ -189,7 +190,8 @@ class Log:
 
 async def _free_id(client: Client, first_id: str) -> str:
     """Returns an id that no twin has, as far as this identity can see."""
-    twin_id, numbers = first_id, count(2)
+    twin_id = first_id
+    numbers = count(2)
     while await existing_twins(client.reads, [twin_id], (), lambda _: None):
         twin_id = f"{first_id}:{next(numbers)}"
     return twin_id

@@ -40,7 +40,8 @@ class Origins:
     """The reads of one comparison. They leave out each sample whose origin is unknown."""
 
     def __init__(self, client: Client) -> None:
-        self._client, self._calls = client, HolderCalls(client.session, client.reads)
+        self._client = client
+        self._calls = HolderCalls(client.session, client.reads)
         self._segments = SegmentOrigins(self._calls)
         self._identities: dict[str, IdentityRecord] = {}
         self.own: str = client.writer.sender.signer().identity
@@ -56,7 +57,7 @@ class Origins:
         if all(each.name != series for each in twin.series):
             return
         filled = filled_hours(self._client.reads, twin.id, series, _whole_hours(span))
-        for versions in merged_versions([each async for each in filled]):
+        for versions in merged_versions([totals async for totals in filled]):
             async for update in self.history(twin.id, versions):
                 if update.kind and update.origin.authors:
                     for sample in update.samples.get(series, ()):
@@ -65,15 +66,25 @@ class Origins:
     async def private(self, twin: Twin, series: str, span: range) -> AsyncIterator[Recorded]:
         """Yields the private samples of a span's hours, except for those of a correction."""
         hours = _whole_hours(span)
-        for record in (each for each in twin.private_series if each.name == series):
+        for record in (
+            private_series
+            for private_series in twin.private_series
+            if private_series.name == series
+        ):
             pages = SeriesPages(self._calls, twin.id, record)
             async for page in pages.read(hours.start, hours.stop, "samples"):
-                changes = (it for each in page.corrections for it in each.changes)
-                corrected = [(it.time_us, it.new) for it in changes if not it.withdrawn]
-                samples = (it for it in page.samples if it[:2] not in corrected)
+                changes = (
+                    change for correction in page.corrections for change in correction.changes
+                )
+                corrected = [
+                    (change.time_us, change.new) for change in changes if not change.withdrawn
+                ]
+                samples = (sample for sample in page.samples if sample[:2] not in corrected)
                 with suppress_codes(*_UNLISTED):  # only the sealed ones need a list
-                    for each in sorted(samples, key=lambda it: it.origin is None):
-                        yield Recorded(*each[:2], await self._segments.of(record, each))
+                    for proven_sample in sorted(samples, key=lambda sample: sample.origin is None):
+                        yield Recorded(
+                            *proven_sample[:2], await self._segments.of(record, proven_sample)
+                        )
 
     async def history(
         self, twin_id: str, versions: range = _ALL_VERSIONS
@@ -92,8 +103,8 @@ class Origins:
                 while left := versions[-1] - request.after_version:
                     request.page_size = min(PAGE_SIZE, left)
                     page = await node.twins.GetHistory(request, timeout=seconds)
-                    for each in page.updates:
-                        yield TwinUpdate.from_message(each)
+                    for twin_update in page.updates:
+                        yield TwinUpdate.from_message(twin_update)
                     if not page.updates or page.updates[-1].version >= page.current_version:
                         break
                     request.after_version = page.updates[-1].version

@@ -60,7 +60,9 @@ class Outcomes:
     """The state that follows from the recorded facts, with those `stated` and `withdrawn` now."""
 
     def __init__(self, stated: _Facts, withdrawn: _Facts, vouching: Vouching) -> None:
-        self._stated, self._withdrawn, self._vouching = stated, withdrawn, vouching
+        self._stated = stated
+        self._withdrawn = withdrawn
+        self._vouching = vouching
         self._by_all = _Links(self.facts)
         self._by_possible = _Links(lambda it: self._without(it, vouching[it.id].lacking))
         self._by_trusted = _Links(lambda it: self._without(it, vouching[it.id].doubted))
@@ -84,7 +86,7 @@ class Outcomes:
 
     def _without(self, thing: Thing, ignored: Collection[Fact]) -> list[Fact]:
         wrong = self._withdrawn.get(thing.id, ())
-        kept = (each for each in thing.recorded if each not in wrong and each not in ignored)
+        kept = (fact for fact in thing.recorded if fact not in wrong and fact not in ignored)
         return [*dict.fromkeys((*kept, *self._stated.get(thing.id, ())))]
 
     async def prepare(self, things: Things, unlogged: Collection[str]) -> None:
@@ -96,7 +98,8 @@ class Outcomes:
         """
         self._contested = self._withdrawn.keys() & things.keys()
         for twin_id in self._stated.keys() & things.keys():
-            stated, recorded = self._stated[twin_id], {*things[twin_id].recorded}
+            stated = self._stated[twin_id]
+            recorded = {*things[twin_id].recorded}
             if not (others_us := [it.time_us for it in recorded if it not in stated]):
                 continue
             latest_us = max(others_us)
@@ -109,7 +112,8 @@ class Outcomes:
 
     async def holds(self, source: Thing, name: str, target: Thing, *, is_stored: bool) -> bool:
         """Returns whether a relationship is to exist."""
-        link, ends = (source, name, target), {source.id, target.id}
+        link = (source, name, target)
+        ends = {source.id, target.id}
         by_all = self._by_all.has(*link)
         if not (ends & self._contested or (ends & self._open and by_all != is_stored)):
             return by_all
@@ -150,13 +154,16 @@ class Outcomes:
 
     def _doubted_writer(self, source: Thing, name: str, target: Thing) -> str:
         """Names the writer of the latest doubted fact about a relationship."""
-        of_source, of_target = self._vouching[source.id], self._vouching[target.id]
+        of_source = self._vouching[source.id]
+        of_target = self._vouching[target.id]
         named = [
-            (it.time_us, of_source.name(it))
-            for it in of_source.doubted
-            if it.get("relationship") == name and it.get("target") in ("", target.id)
+            (fact.time_us, of_source.name(fact))
+            for fact in of_source.doubted
+            if fact.get("relationship") == name and fact.get("target") in ("", target.id)
         ]
-        named += [(it.time_us, of_target.name(it)) for it in of_target.doubted if it.get("parent")]
+        named += [
+            (fact.time_us, of_target.name(fact)) for fact in of_target.doubted if fact.get("parent")
+        ]
         return max(named)[1]
 
     async def values(self, thing: Thing) -> dict[str, Any]:
@@ -179,10 +186,12 @@ class Outcomes:
 
     def _trusted_value(self, choice: "_Property", own: _Values, writers: Writers) -> Any:
         doubted = [it for it in own if it[1] in writers.doubted and it[1] not in choice.stated]
-        ignored = {it for value, it in doubted if it in writers.lacking or not choice.has(value)}
+        ignored = {
+            fact for value, fact in doubted if fact in writers.lacking or not choice.has(value)
+        }
         value, by_trusted, by_all = (
             choice.value([it for it in own if it[1] not in left_out], writers)
-            for left_out in (ignored, {it for _, it in doubted}, ())
+            for left_out in (ignored, {fact for _, fact in doubted}, ())
         )
         if doubted and not identity(value) == identity(by_trusted) == identity(by_all):
             passed_over = _NOT_RESTORED if choice.undone else _IGNORED
@@ -198,7 +207,9 @@ class _Property:
         self, thing: Thing, path: str, undone: _Values, stated: Collection[Fact], new: set[Fact]
     ) -> None:
         self.name = f"{path_name(path)} of {twin_name(thing.id)}"
-        self.undone, self.stated, self._new = undone, stated, new
+        self.undone = undone
+        self.stated = stated
+        self._new = new
         every = thing.twin.properties if thing.twin else ()
         own = (it for it in every if (it.section, it.path) == (Section.REPORTED, path))
         self._stored = next(own, None)
@@ -209,7 +220,8 @@ class _Property:
 
     def value(self, ordered: _Values, writers: Writers) -> Any:
         """Returns the value that it has after some facts."""
-        stored, is_given = self._stored, any(self.has(it) for it, _ in (*ordered, *self.undone))
+        stored = self._stored
+        is_given = any(self.has(it) for it, _ in (*ordered, *self.undone))
         if self.undone and (stored is None or is_given):
             return ordered[-1][0] if ordered else None
         last = ordered[-1][1] if ordered else None

@@ -24,7 +24,8 @@ class Packing:
 
     async def read(self, twin_ids: Iterable[str]) -> None:
         """Reads the parts of some twins, but not many more than a hand-over takes."""
-        level, met = {*twin_ids}, set[str]()
+        level = {*twin_ids}
+        met = set[str]()
         while level:
             await self._things.read(level, level)
             met |= level
@@ -33,14 +34,17 @@ class Packing:
     def _inside(self, twin_id: str) -> list[str]:
         twin = self._things[twin_id].twin if twin_id in self._things else None
         stored = (
-            it.target_id for it in (twin.relationships if twin else ()) if it.name == CONTAINS
+            relationship.target_id
+            for relationship in (twin.relationships if twin else ())
+            if relationship.name == CONTAINS
         )
         kept = (it for it in stored if (twin_id, CONTAINS, it) not in self._effects.ended)
         return [*dict.fromkeys((*kept, *self._added.get(twin_id, ())))]
 
     def parts(self, twin_id: str) -> list[str]:
         """Returns all that a twin contains, and all that those contain."""
-        twin_ids, met = [twin_id], {twin_id}
+        twin_ids = [twin_id]
+        met = {twin_id}
         for container in twin_ids:  # the list grows
             twin_ids += (inside := [it for it in self._inside(container) if it not in met])
             met.update(inside)
@@ -50,13 +54,13 @@ class Packing:
 
     def outermost(self, twin_ids: Sequence[str]) -> list[str]:
         """Returns those of some twins that are inside none of the others."""
-        inner = {it for each in twin_ids for it in self.parts(each)}
-        return [each for each in twin_ids if each not in inner] or [*twin_ids[:1]]
+        inner = {part for twin_id in twin_ids for part in self.parts(twin_id)}
+        return [twin_id for twin_id in twin_ids if twin_id not in inner] or [*twin_ids[:1]]
 
     async def has_changed(self, twin_ids: Iterable[str], time_us: int) -> bool:
         """Returns whether an event after a time has packed or unpacked one of some twins."""
         outcomes = self._effects.outcomes
-        for thing in (self._things[each] for each in twin_ids if each in self._things):
+        for thing in (self._things[twin_id] for twin_id in twin_ids if twin_id in self._things):
             for fact in outcomes.facts(thing):
                 is_move = fact.get("relationship") == CONTAINS and fact.get("action") != "OBSERVE"
                 if (

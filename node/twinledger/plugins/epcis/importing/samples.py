@@ -91,12 +91,15 @@ class SampleStager:
         """Stages readings. Those that are `leaving` by a withdrawal conflict with none of them."""
         units: dict[str, str] = {}
         for key, own in readings.items():
-            thing, series = things[key[0]], key[1]
+            thing = things[key[0]]
+            series = key[1]
             is_denied = await things.is_denied(thing, f"telemetry/{series}")
             if loss := thing.obstacle or (FOREIGN * is_denied) or thing.lacks(Slot.SERIES, series):
                 self._staging.add(Loss(loss, len(own)))
                 continue
-            samples = [((it.time_us, it.value), entry.position) for it, entry in own.items()]
+            samples = [
+                ((reading.time_us, reading.value), entry.position) for reading, entry in own.items()
+            ]
             positions = {sample[0]: position for sample, position in samples}
             beside = [(it, positions[it[0]]) for it in leaving.get(key, ()) if it[0] in positions]
             self._uncounted -= len(beside)

@@ -22,11 +22,13 @@ _NAME_READERS: Final = "Name the events' readers with --for"
 
 def erased_sample(things: Things, entry: Entry, facts: Iterable[tuple[str, Fact]]) -> str:
     """Names a series from which an event's reading, or one of some facts, was erased; or ""."""
-    readings = [each[:2] for each in entry.sensed.readings]
+    readings = [reading[:2] for reading in entry.sensed.readings]
     stated = [(it, readings) for it in entry.sensed.twin_ids]
     for twin_id, fact in facts:
         series = _private_series(things[twin_id]).get(SERIES)
-        if series and any(it.erased and fact.time_us < it.reach_us for it in series.bindings):
+        if series and any(
+            binding.erased and fact.time_us < binding.reach_us for binding in series.bindings
+        ):
             stated.append((twin_id, [(SERIES, fact.time_us)]))
     for twin_id, samples in stated:
         if name := erased_series(_private_series(things[twin_id]).values(), samples):
@@ -46,9 +48,11 @@ def public_leak(
 
     `doubt` is a known reason to ask for --public, or empty; None if the user has given that.
     """
-    names, is_beside_private = [*private_paths], bool(private)
+    names = [*private_paths]
+    is_beside_private = bool(private)
     for twin_id, series in readings:
-        twin, own = things[twin_id].twin, _private_series(things[twin_id])
+        twin = things[twin_id].twin
+        own = _private_series(things[twin_id])
         if (twin_id, series) in private or series in own:
             names.append(f"{series} of {twin_name(twin_id)}")
         elif twin and own:
@@ -71,11 +75,14 @@ async def private_leak(
     named = {*(privacy.readers or ())} - {f"member:{things.member}", "custodian"}
     retentions: dict[str, dict[str, int]] = {}
     for (twin_id, name), own in readings.items():
-        thing, subject = things[twin_id], f"{name} of {twin_name(twin_id)}"
+        thing = things[twin_id]
+        subject = f"{name} of {twin_name(twin_id)}"
         if series := _private_series(thing).get(name):
-            bindings = {it for each in own for it in live_bindings(series, each.time_us)}
-            days = [each.keep_days for each in bindings]
-            for readers in (each.standing_readers for each in bindings):
+            bindings = {
+                binding for reading in own for binding in live_bindings(series, reading.time_us)
+            }
+            days = [binding.keep_days for binding in bindings]
+            for readers in (binding.standing_readers for binding in bindings):
                 if EVERY_MEMBER not in readers and (others := sorted(named.difference(readers))):
                     detail = f"{others[0]} may not read {subject}, and the events would show it"
                     step = f"Give --for only its readers: {', '.join(readers)}."
@@ -94,7 +101,7 @@ async def private_leak(
 
 
 def _private_series(thing: Thing) -> dict[str, PrivateSeries]:
-    return {each.name: each for each in thing.twin.private_series} if thing.twin else {}
+    return {series.name: series for series in thing.twin.private_series} if thing.twin else {}
 
 
 async def _retentions(client: Client, member: str) -> dict[str, int]:
@@ -103,7 +110,7 @@ async def _retentions(client: Client, member: str) -> dict[str, int]:
     with suppress_codes(Code.ACCESS_DENIED):  # only a proof of absence can be denied
         raw = await client.reads.state_record(private_models_key(member))
     defaults = decode_private_models(raw) if isinstance(raw, bytes) else {}
-    return {name: each.keep_days for name, each in defaults.items()}
+    return {name: default.keep_days for name, default in defaults.items()}
 
 
 def _days_by_model(things: Things, thing: Thing, retentions: Mapping[str, int]) -> Iterator[int]:

@@ -71,7 +71,9 @@ class Shipments:
 
     def __init__(self, member: str, parties: Parties, protocol: int, seconds: float | None) -> None:
         self._has_custody = Feature.CUSTODY.is_in(protocol)
-        self._member, self._parties, self._seconds = member, parties, seconds
+        self._member = member
+        self._parties = parties
+        self._seconds = seconds
         self.met: set[str] = set()
         self.unseen_alarm: LedgerError | None = None
         self._approvals: dict[str, list[tuple[Approval, HandOver]]] = {}
@@ -88,7 +90,8 @@ class Shipments:
         """Reads the open hand-overs, and the newest of the others."""
         if not self._has_custody:
             return
-        approvals, known = Approvals(*client), dict[int, Approval]()
+        approvals = Approvals(*client)
+        known = dict[int, Approval]()
         async with aclosing(approvals.list(closed=True)) as newest:
             async for each in newest:
                 known[each.number] = each
@@ -99,8 +102,8 @@ class Shipments:
             is_own = member_of(approval.asked.identity) == self._member
             self._open_count += is_own and approval.status is ApprovalStatus.OPEN
             # An acceptance must not sign anything else.
-            if all(each.HasField("hand_over") for each in approval.operations):
-                for move in (each.hand_over for each in approval.operations):
+            if all(operation.HasField("hand_over") for operation in approval.operations):
+                for move in (operation.hand_over for operation in approval.operations):
                     self._approvals.setdefault(move.twin_id, []).append((approval, move))
         self.met.update(self._approvals)
 
@@ -124,7 +127,7 @@ class Shipments:
         """Plans the hand-overs of events in the order of time, and says why others make none."""
         self._plan_withdrawals(entries, wrong)
         skipped: dict[str, list[str]] = {}
-        for position, event, _ in (each for each in entries if each.event.step in STEPS[:2]):
+        for position, event, _ in (entry for entry in entries if entry.event.step in STEPS[:2]):
             twin_ids = packing.outermost(things_of(event))
             if not twin_ids:
                 why = "it names only quantities, and a lot cannot be handed over"
@@ -289,7 +292,9 @@ class Shipments:
 
     async def _was_received(self, client: Client, event: Event, twin_id: str) -> bool:
         custody = await _custody(client, twin_id)
-        moves = [(str(it.receiver), it.since_us) for it in custody.entries] if custody else []
+        moves = (
+            [(str(entry.receiver), entry.since_us) for entry in custody.entries] if custody else []
+        )
         moves += [
             (move.receiver, move.observed_at_us)
             for approval, move in self._approvals.get(twin_id, ())
@@ -306,17 +311,21 @@ class Shipments:
         approval: Approval,
         position: Position,
     ) -> None:
-        moves, number = [each.hand_over for each in approval.operations], approval.number
+        moves = [operation.hand_over for operation in approval.operations]
+        number = approval.number
         named = {*things_of(event), *event.objects}
         look = Step.SHOW_APPROVAL.inline(number=number)
         if any(
-            it.receiver != self._member or not (it.container or it.twin_id in named) for it in moves
+            move.receiver != self._member or not (move.container or move.twin_id in named)
+            for move in moves
         ):
             raise _NoHandOverError(f"approval {number} offers more than it names; see {look}")
         approvals = Approvals(*client)
         conditions = (await approvals.preview(number, timeout_seconds=self._seconds)).conditions
-        if alarms := " ".join(it for each in conditions for it in each.alarm_sentences):
-            self._alarmed.update(each.twin_id for each in moves)
+        if alarms := " ".join(
+            sentence for condition in conditions for sentence in condition.alarm_sentences
+        ):
+            self._alarmed.update(move.twin_id for move in moves)
             comparison.refuse(position, _UNSEEN, detail := alarms.removesuffix("."))
             step = f"Accept it with the command that {look} prints, and import again."
             self.unseen_alarm = LedgerError(Code.ALARM_UNSEEN, detail, next_step=step)
@@ -329,10 +338,10 @@ class Shipments:
                 raise
             raise _NoHandOverError(error.summary.removesuffix(".")) from None
         comparison.warnings += (
-            Finding("CONDITION", each, Weight.NOTE) for each in limit_sentences(conditions)
+            Finding("CONDITION", sentence, Weight.NOTE) for sentence in limit_sentences(conditions)
         )
         self._acceptances[number] = approval
-        self._arriving |= {each.twin_id: each.observed_at_us or 2**62 for each in moves}
+        self._arriving |= {move.twin_id: move.observed_at_us or 2**62 for move in moves}
         parts = f" with {plural(len(moves) - 1, 'part')}" if moves[1:] else ""
         self._lines.append(
             f"you accept {twin_name(moves[0].twin_id)}{parts} from {moves[0].giver}"
@@ -341,7 +350,8 @@ class Shipments:
 
     async def send_answers(self, client: Client, delivery: Delivery) -> None:
         """Withdraws and accepts. That comes first, since unpacking would spoil an offer."""
-        approvals, seconds = Approvals(*client), self._seconds
+        approvals = Approvals(*client)
+        seconds = self._seconds
         for number, reason in self._withdrawals.items():
             answer = await approvals.withdraw(number, reason, timeout_seconds=seconds)
             delivery.note_recorded("hand_overs", 1, [*filter(None, [answer.receipt])])

@@ -118,26 +118,26 @@ class _Events:
     async def stage(self) -> None:
         client, seconds = self._client, self._files.timeout_seconds
         state = await client.reads.consortium(seconds, allow_uncertified=False)
-        members = [each.name for each in state.consortium.members]
+        members = [member.name for member in state.consortium.members]
         parties = Parties(self._choices.parties, members)
         self.shipments = Shipments(self._member, parties, state.protocol_in_force, seconds)
         entries = self._distinct()
-        await self._log.read(client, [each.event.time_us for each in entries])
+        await self._log.read(client, [entry.event.time_us for entry in entries])
         with_properties = self._choices.public or not self._choices.privacy.is_asked
         entries = await self._admitted(entries, with_properties=with_properties)
         await self._stage_log(entries, state.consortium)
         self._sort_out(entries)
-        if any(each.event.step in STEPS for each in entries):
+        if any(entry.event.step in STEPS for entry in entries):
             await self.shipments.read(client)
         vouching = Vouching(client, self._origins, self._things, members)
         self._effects = Effects(self._live, self._wrong, vouching, with_properties=with_properties)
         self._readings, losses = readings_of(self._live, self._samples.count_repeat)
-        unfit = (property_groups(each.event)[1] for each in self._live)
+        unfit = (property_groups(entry.event)[1] for entry in self._live)
         losses["values that are too long, or too many, to become properties"] = sum(unfit)
         if not with_properties:
             text = "states of twins, which would be public; --public records them as properties"
             stated = (
-                it for each in self._live for it in facts_of(each.event, with_properties=True)
+                it for entry in self._live for it in facts_of(entry.event, with_properties=True)
             )
             losses[text] = sum(not fact.get("action") for _, fact in stated)
         for loss in (+losses).items():
@@ -169,7 +169,7 @@ class _Events:
                         continue
                 marked = event if is_own else _relayed(event)
                 entries[event.identity] = Entry(position, marked, readings)
-        return sorted(entries.values(), key=lambda each: each.event.time_us)
+        return sorted(entries.values(), key=lambda entry: entry.event.time_us)
 
     def _refuse(self, position: Position, cause: str, detail: str) -> None:
         self._staging.add(Refusal(position, cause, detail))
@@ -177,12 +177,13 @@ class _Events:
 
     async def _admitted(self, entries: Sequence[Entry], *, with_properties: bool) -> list[Entry]:
         """Leaves out the events with erased samples, and others' declarations of own events."""
-        twin_ids = {it for each in entries for it in each.sensed.twin_ids}
+        twin_ids = {twin_id for each in entries for twin_id in each.sensed.twin_ids}
         new = (it.event for it in entries if it.event.identity not in self._log.events)
         facts = {it.identity: [*facts_of(it, with_properties=with_properties)] for it in new}
         await self._things.read(twin_ids.union(it for own in facts.values() for it, _ in own), ())
         events = (*self._log.events.values(), *(each.event for each in entries))
-        own, admitted = {each.key for each in events if not each.is_relayed}, []
+        own = {each.key for each in events if not each.is_relayed}
+        admitted = []
         for entry in entries:
             position, event, _ = entry
             if series := erased_sample(self._things, entry, facts.get(event.identity, ())):
@@ -203,8 +204,8 @@ class _Events:
                 self._samples.count_present(len(samples_of(event)))
         new = [each for each in entries if each.event.identity not in log.events]
         groups = defaultdict[bool, list[Entry]](list)
-        for each in new:
-            groups[privacy.is_asked and not each.sensed.twin_ids].append(each)
+        for entry in new:
+            groups[privacy.is_asked and not entry.sensed.twin_ids].append(entry)
         staged: set[str] = set()
         for own in groups.values():
             key, records = await log.destination(self._client, agreed, privacy, own)
@@ -217,7 +218,11 @@ class _Events:
                     self._staging.add(record)
             wanted = [((it.time_us, part), at) for at, it, _ in own for part in samples_of(it)]
             declarations = (it for _, it, _ in own if it.is_declaration)  # each needs one writer
-            again = [(it.time_us, part) for it in declarations for part in samples_of(it)]
+            again = [
+                (declaration.time_us, part)
+                for declaration in declarations
+                for part in samples_of(declaration)
+            ]
             self._samples.add(key, wanted, log.samples.get(key, ()), again)
         if any(log.was_erased(each.event.time_us) for each in new):
             self._doubt = "private events of these times were erased, and may be among them"
@@ -226,7 +231,7 @@ class _Events:
 
     def _say_how_to_begin_again(self, log_id: str, name: str) -> None:
         log = self._log.twins.get(log_id)
-        if log and any(it.name == name and not it.current for it in log.private_series):
+        if log and any(series.name == name and not series.current for series in log.private_series):
             readers = sorted(self._choices.privacy.readers or [f"member:{self._member}"])
             step = Step.BEGIN_SERIES_AGAIN.inline(twin=log_id, content_name=name, subject=readers)
             text = f"the log takes no such events until you run {step}."
@@ -235,21 +240,31 @@ class _Events:
     def _sort_out(self, entries: Sequence[Entry]) -> None:
         """Parts the events that count from those that these files declare wrong."""
         logged = self._log.events.values()
-        declared = {it.event.key: it.position for it in entries if it.event.is_declaration}
-        void = declared.keys() | {it.event.key for it in entries if self._log.voids(it.event)}
-        self._live = [each for each in entries if each.event.key not in void]
-        self._wrong = [each for each in entries if each.event.key in declared]
+        declared = {
+            entry.event.key: entry.position for entry in entries if entry.event.is_declaration
+        }
+        void = declared.keys() | {
+            entry.event.key for entry in entries if self._log.voids(entry.event)
+        }
+        self._live = [entry for entry in entries if entry.event.key not in void]
+        self._wrong = [entry for entry in entries if entry.event.key in declared]
         self._wrong += [
-            Entry(declared[it.key], it, sensed(it)) for it in logged if it.key in declared
+            Entry(declared[event.key], event, sensed(event))
+            for event in logged
+            if event.key in declared
         ]
         doubts = [
-            self._log.doubted_writers(it.event) for it in entries if it.event.key not in declared
+            self._log.doubted_writers(entry.event)
+            for entry in entries
+            if entry.event.key not in declared
         ]
-        if devices := {it for each in doubts for it in each or ()}:
+        if devices := {it for doubt in doubts for it in doubt or ()}:
             warn([Finding("DOUBTFUL_FACT", _UNFOUNDED.format(some(devices)))])
         if set() in doubts:
             warn([Finding("DOUBTFUL_FACT", _UNKNOWN_WRITER)])
-        if count := sum(it.event.key in void and not it.event.is_declaration for it in entries):
+        if count := sum(
+            entry.event.key in void and not entry.event.is_declaration for entry in entries
+        ):
             self._staging.add(Note(f"declared wrong, and without effect: {plural(count, 'event')}"))
 
     async def _stage_twins(self) -> None:
@@ -258,14 +273,14 @@ class _Events:
         positions = {it: each.position for each in reversed(self._live) for it in each.twin_ids}
         for twin_id, own in effects.stated.items():
             positions.setdefault(twin_id, next(iter(own.values())))
-            positions |= {it.get("target"): at for it, at in own.items() if it.get("target")}
+            positions |= {fact.get("target"): at for fact, at in own.items() if fact.get("target")}
         await things.read(with_facts.union(positions, *(it.twin_ids for it in self._wrong)), ())
         await things.recognize(effects.stated)
         await things.read((), with_facts)
         ends = {end for source, _, target in effects.links(things) for end in (source, target)}
         await things.read(ends, ends)
         unlogged = (it.event for it in self._live if not self._log.is_own(it.event))
-        await effects.outcomes.prepare(things, {each.digest for each in unlogged})
+        await effects.outcomes.prepare(things, {event.digest for event in unlogged})
         arriving = (it.twin_ids for it in self._live if self.shipments.comes_from_another(it.event))
         elsewhere = self.shipments.met.union(*arriving)
         for twin_id, thing in things.items():
@@ -282,18 +297,18 @@ class _Events:
         things, withdrawals = self._things, self.withdrawals
         await withdrawals.add_facts(things, self._effects.withdrawn)
         wrong = readings_of(self._wrong)[0]
-        void = {each.event.key for each in self._wrong}
+        void = {entry.event.key for entry in self._wrong}
         await withdrawals.add_readings(self._client, things, wrong, self._readings, void)
         for twin_id, own in self._effects.stated.items():
             thing = things[twin_id]
             if loss := thing.obstacle or thing.fact_obstacle:
                 self._staging.add(Loss(loss, len(own)))
                 continue
-            allowed = [each for each in own if await things.may_state(thing, each)]
+            allowed = [fact for fact in own if await things.may_state(thing, fact)]
             if denied := len(own) - len(allowed):
                 self._staging.add(Loss(FOREIGN, denied))
-            wanted = [((it.time_us, dict(it.entries)), own[it]) for it in allowed]
-            recorded = [(it.time_us, dict(it.entries)) for it in thing.recorded]
+            wanted = [((fact.time_us, dict(fact.entries)), own[fact]) for fact in allowed]
+            recorded = [(fact.time_us, dict(fact.entries)) for fact in thing.recorded]
             self._samples.add((twin_id, SERIES), wanted, recorded)
         await self._samples.add_readings(things, self._readings, withdrawals.leaving)
 
@@ -303,9 +318,9 @@ class _Events:
         await self.withdrawals.plan(self._client, comparison)
         await self._plan_hand_overs(comparison)
         comparison.stop = comparison.stop or await self._leak()
-        for each in comparison.conflicts.grouped():
-            if each.cause == _TWO_READINGS and comparison.on_conflict is OnConflict.STOP:
-                detail = f"{each.count:,} x {each.cause} (first: {each.example})"
+        for problem in comparison.conflicts.grouped():
+            if problem.cause == _TWO_READINGS and comparison.on_conflict is OnConflict.STOP:
+                detail = f"{problem.count:,} x {problem.cause} (first: {problem.example})"
                 conflict = LedgerError(Code.IMPORT_CONFLICT, detail, next_step=_TELL_APART)
                 comparison.stop = comparison.stop or conflict
         if not self._choices.skip_refused:
@@ -318,16 +333,20 @@ class _Events:
             )
 
     async def _plan_hand_overs(self, comparison: Comparison) -> None:
-        own = [each for each in self._live if not each.event.is_relayed]
-        if count := sum(it.event.is_relayed and it.event.step in STEPS for it in self._live):
+        own = [entry for entry in self._live if not entry.event.is_relayed]
+        if count := sum(
+            entry.event.is_relayed and entry.event.step in STEPS for entry in self._live
+        ):
             comparison.losses["hand-overs of events that the export has from others"] += count
         packing = Packing(self._things, self._effects)
-        moving = [each.event for each in own if each.event.step in STEPS[:2]]
+        moving = [entry.event for entry in own if entry.event.step in STEPS[:2]]
         if self._choices.parties:
-            await packing.read(it for each in moving for it in things_of(each))
-        declarations = (it.event for it in self._wrong if it.event.is_declaration)
+            await packing.read(it for event in moving for it in things_of(event))
+        declarations = (entry.event for entry in self._wrong if entry.event.is_declaration)
         wrong = (
-            it for it in declarations if not (it.is_relayed or it.identity in self._log.events)
+            declaration
+            for declaration in declarations
+            if not (declaration.is_relayed or declaration.identity in self._log.events)
         )
         await self.shipments.plan(self._client, comparison, own, wrong, packing)
 
@@ -336,7 +355,7 @@ class _Events:
         things, privacy = self._things, self._choices.privacy
         entries = [*self._live, *self._wrong]
         if privacy.is_asked:
-            new = (each for each in entries if each.event.identity not in self._log.events)
+            new = (entry for entry in entries if entry.event.identity not in self._log.events)
             return await private_leak(self._client, things, readings_of(new)[0], privacy)
         doubt = "these events were private" if self._was_private else self._doubt
         terms = readings_of(entries)[0], self._staging.private, self._effects.private_paths

@@ -86,7 +86,7 @@ class Things(dict[str, Thing]):
         """Adds those of some twins that it lacks, and the facts of those in `with_facts`."""
         ids = {each for each in twin_ids if each not in self}
         twins = await existing_twins(self._client.reads, ids, ids, lambda _: None)
-        models = {self.new_model, *(each.model for each in twins.values())}
+        models = {self.new_model, *(summary.model for summary in twins.values())}
         await self._library.load(models, self._seconds)
         for twin_id in sorted(ids):
             twin = whole(twins.get(twin_id))
@@ -110,9 +110,13 @@ class Things(dict[str, Thing]):
                 for fact in sorted(own, key=lambda each: each.time_us):
                     hour = periods_at(fact.time_us)[-1]
                     hours[TotalsKey(TwinId(twin_id), SERIES, hour)].append(fact)
-        keys, equal = [*hours], Counter[str]()
+        keys = [*hours]
+        equal = Counter[str]()
         for start in range(0, len(keys), _HOURS_AT_ONCE):
-            group = {each.encode(): each for each in keys[start : start + _HOURS_AT_ONCE]}
+            group = {
+                totals_key.encode(): totals_key
+                for totals_key in keys[start : start + _HOURS_AT_ONCE]
+            }
             with suppress_codes(Code.ACCESS_DENIED, Code.PROOF_TOO_LARGE):
                 for key, raw in (await self._client.reads.state_records([*group])).items():
                     facts = hours[group[key]]
@@ -130,7 +134,7 @@ class Things(dict[str, Thing]):
             return
         if await self.is_denied(thing, f"telemetry/{SERIES}"):
             thing.fact_obstacle = FOREIGN
-        if not any(each.name == SERIES for each in thing.twin.private_series):
+        if not any(private_series.name == SERIES for private_series in thing.twin.private_series):
             if not (series := thing.fact_series) or len(thing.recorded) == series.count:
                 return
             if series.count == 1 and is_fact(series.value):  # the twin has its latest sample
@@ -142,14 +146,14 @@ class Things(dict[str, Thing]):
             if error.code is not Code.PRUNED:
                 raise
             samples = None
-        if samples is None or any(it.kind in ("private", "missing") for it in samples.gaps):
+        if samples is None or any(gap.kind in ("private", "missing") for gap in samples.gaps):
             thing.fact_obstacle = thing.fact_obstacle or _UNORDERED
         thing.recorded = [Fact.of(us, value) for us, value in samples or () if is_fact(value)]
 
     async def may_state(self, thing: Thing, fact: Fact) -> bool:
         """Returns whether this identity may make the change that a fact stands for."""
         paths = () if fact.get("parent") else paths_of(fact)  # that changes the parents
-        return not any([await self.is_denied(thing, each) for each in paths])
+        return not any([await self.is_denied(thing, path) for path in paths])
 
     async def is_denied(self, thing: Thing, path: str) -> bool:
         """Returns whether a path of another member's twin is closed to this identity."""
@@ -158,7 +162,9 @@ class Things(dict[str, Thing]):
         if (key := (thing.id, path)) not in self._denied:
             rights = await self._client.reads.explanation(thing.id, path, "", self._seconds)
             self._denied[key] = not any(
-                each.allowed for each in rights.decisions if each.permission is needed_for(path)
+                decision.allowed
+                for decision in rights.decisions
+                if decision.permission is needed_for(path)
             )
         return self._denied[key]
 

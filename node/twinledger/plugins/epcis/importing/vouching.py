@@ -55,8 +55,9 @@ class Writers:
 
     async def read(self, client: Client, origins: Origins, twin: Twin) -> None:
         """Ends the doubts that the twin's history and rights can end."""
-        twin_id, recorded = twin.id, {*self.doubted}
-        times_us = [each.time_us for each in recorded]
+        twin_id = twin.id
+        recorded = {*self.doubted}
+        times_us = [fact.time_us for fact in recorded]
         span = range(min(times_us), max(times_us) + 1)
         private = [each async for each in origins.private(twin, SERIES, span)]
         private.sort(key=lambda each: _position(each.origin), reverse=True)
@@ -68,7 +69,7 @@ class Writers:
             self._policy_height = INT_MAX
         self._note(reversed(private))
         self.doubted &= recorded
-        self.doubted -= {it for it in self.origins if self.name(it) == origins.own}
+        self.doubted -= {origin for origin in self.origins if self.name(origin) == origins.own}
         if not self.doubted:
             return
         known = self.doubted & self.origins.keys()
@@ -80,10 +81,10 @@ class Writers:
             return
         with suppress_codes(Code.TWIN_NOT_FOUND, Code.PROTOCOL_TOO_OLD):
             self._custody = await read_custody(client.reads, twin_id, ENTRIES_MAX)
-        denied = {it for it in known if not self._may(identities[self.name(it)], it)}
+        denied = {fact for fact in known if not self._may(identities[self.name(fact)], fact)}
         self.doubted -= known - denied
         # Today's rights do not show that a writer lacked the right under earlier ones.
-        self.lacking = {it for it in denied if self.origins[it].height >= self._policy_height}
+        self.lacking = {fact for fact in denied if self.origins[fact].height >= self._policy_height}
 
     def takes_word_of(self, member: str, fact: Fact, certain: Collection[str]) -> bool:
         """Returns whether a fact counts if a member's log has its event.
@@ -100,16 +101,17 @@ class Writers:
         """Applies today's rights, with the custodian of the fact's recording or else its time."""
         if (now := self._access) is None:
             return False
-        entries, origin = self._custody.entries if self._custody else (), self.origins.get(fact)
+        entries = self._custody.entries if self._custody else ()
+        origin = self.origins.get(fact)
         later = (
-            it
-            for it in entries
-            if (it.origin.height > origin.height if origin else it.since_us >= fact.time_us)
+            entry
+            for entry in entries
+            if (entry.origin.height > origin.height if origin else entry.since_us >= fact.time_us)
         )
-        then = next((each.giver for each in later), now.custodian)
+        then = next((entry.giver for entry in later), now.custodian)
         accesses = now, Access(now.owner, now.policy, now.time_us, MemberName(then))
         return any(
-            all(access.decide(writer, needed_for(it), it).allowed for it in paths_of(fact))
+            all(access.decide(writer, needed_for(path), path).allowed for path in paths_of(fact))
             for access in accesses
         )
 
@@ -132,12 +134,13 @@ class Writers:
                 owner = update.operation.transfer_twin.new_owner
             if update.effect_id or not (update.kind and update.origin.authors):
                 continue
-            origin, author = update.origin, update.origin.authors[0]
+            origin = update.origin
+            author = update.origin.authors[0]
             owner = _member(origin) if update.kind == "create_twin" else owner
             for path in _changed_paths(update):
                 self._changed_us[author, path] = origin.block_time_us
             self._note(Recorded(*each, origin) for each in update.samples.get(SERIES, ()))
-            changed = ((it.time_us, it.old) for it in update.corrected.get(SERIES, ()))
+            changed = ((change.time_us, change.old) for change in update.corrected.get(SERIES, ()))
             for fact in (Fact.of(us, value) for us, value in changed if is_fact(value)):
                 self.origins.pop(fact, None)  # whoever states it again is a new writer
                 self.doubted.add(fact)
@@ -147,9 +150,11 @@ class Writers:
 
         An import makes a change and then records its fact. That shows a right that has ended.
         """
-        for time_us, value, origin in (each for each in samples if is_fact(each.value)):
+        for time_us, value, origin in (sample for sample in samples if is_fact(sample.value)):
             self.origins.setdefault(fact := Fact.of(time_us, value), origin)
-            times_us = (self._changed_us.get((origin.authors[0], it), 0) for it in paths_of(fact))
+            times_us = (
+                self._changed_us.get((origin.authors[0], path), 0) for path in paths_of(fact)
+            )
             if all(origin.block_time_us - each < HOUR_US for each in times_us):
                 self.doubted.discard(fact)
 
@@ -160,7 +165,10 @@ class Vouching:
     def __init__(
         self, client: Client, origins: Origins, things: Things, members: Sequence[str]
     ) -> None:
-        self._client, self._origins, self._things, self._members = client, origins, things, members
+        self._client = client
+        self._origins = origins
+        self._things = things
+        self._members = members
         self._writers: dict[str, Writers] = {}
 
     def __getitem__(self, twin_id: str) -> Writers:
@@ -189,8 +197,8 @@ class Vouching:
         """Returns the facts of those valid events of some times that are a member's word."""
         log = Log(member, self._origins)
         events = log.events.values() if await log.consult(self._client, times_us) else ()
-        valid = [it for it in events if not log.voids(it) and await log.is_word(it)]
-        return {it for each in valid for it in facts_of(each, with_properties=True)}
+        valid = [event for event in events if not log.voids(event) and await log.is_word(event)]
+        return {fact for event in valid for fact in facts_of(event, with_properties=True)}
 
 
 def _position(origin: Origin) -> tuple[int, int]:
@@ -206,4 +214,4 @@ def _changed_paths(update: TwinUpdate) -> list[str]:
     if update.kind in ("relate", "unrelate"):
         link = getattr(update.operation, update.kind)
         return [f"relationship/{link.name}", f"relationship/{link.name}/{link.target_id}"]
-    return [f"{each.section.value}/{each.path}" for each in update.changes]
+    return [f"{change.section.value}/{change.path}" for change in update.changes]

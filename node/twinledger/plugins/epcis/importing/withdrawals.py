@@ -52,7 +52,7 @@ class _Withdrawal(NamedTuple):
 
     @property
     def wanted(self) -> list[Wanted]:
-        return [Wanted(SampleChange(*each, withdrawn=True)) for each in self.samples]
+        return [Wanted(SampleChange(*sample, withdrawn=True)) for sample in self.samples]
 
 
 class Withdrawals:
@@ -73,11 +73,11 @@ class Withdrawals:
         """Notes those of some facts that the ledger has."""
         for twin_id in sorted(wrong.keys() & things.keys()):
             own = wrong[twin_id]
-            recorded = [each for each in things[twin_id].recorded if each in own]
+            recorded = [fact for fact in things[twin_id].recorded if fact in own]
             if things[twin_id].fact_obstacle == FOREIGN:
                 self._denied += len(recorded)
             elif recorded:
-                samples = [(each.time_us, dict(each.entries)) for each in recorded]
+                samples = [(fact.time_us, dict(fact.entries)) for fact in recorded]
                 terms = _FACT_REASON, samples, own[recorded[0]]
                 self._planned.append(_Withdrawal(twin_id, SERIES, *terms))
 
@@ -110,10 +110,8 @@ class Withdrawals:
                 if member := upheld.get((key[0], reading)):
                     self._upheld.append(f"{key[1]} of {twin_name(key[0])} by {member}")
                     continue
-                sample, reason = (
-                    _stored(things[key[0]], reading),
-                    READING_REASON + entry.event.digest,
-                )
+                sample = _stored(things[key[0]], reading)
+                reason = READING_REASON + entry.event.digest
                 withdrawal = _Withdrawal(*key, reason, [], entry.position)
                 by_reason.setdefault(reason, withdrawal).samples.append(sample)
                 self.leaving[key].append(sample)
@@ -121,18 +119,19 @@ class Withdrawals:
 
     async def plan(self, client: Client, comparison: Comparison) -> None:
         """Tries each correction, and counts it or refuses it."""
-        planned, self._planned = self._planned, []
-        for each in planned:
-            corrector = SeriesCorrector(*client, *each[:3], timeout_seconds=self._seconds)
+        planned = self._planned
+        self._planned = []
+        for withdrawal in planned:
+            corrector = SeriesCorrector(*client, *withdrawal[:3], timeout_seconds=self._seconds)
             try:
-                await corrector.run(each.wanted, dry_run=True)
+                await corrector.run(withdrawal.wanted, dry_run=True)
             except LedgerError as error:
                 if error.code is Code.CONNECTION_LOST:
                     raise
-                count = len(each.samples)
-                comparison.refuse(each.position, cause_of(error), error.detail, count=count)
+                count = len(withdrawal.samples)
+                comparison.refuse(withdrawal.position, cause_of(error), error.detail, count=count)
             else:
-                self._planned.append(each)
+                self._planned.append(withdrawal)
         if count := sum(len(each.samples) for each in self._planned):
             comparison.new["withdrawals"] += count
             names = some({twin_name(each.twin_id) for each in self._planned})
@@ -147,10 +146,10 @@ class Withdrawals:
     async def send(self, client: Client, delivery: Delivery) -> None:
         """Makes the corrections."""
         note = partial(delivery.note_recorded, "withdrawals")
-        for each in self._planned:
+        for withdrawal in self._planned:
             await SeriesCorrector(
-                *client, *each[:3], timeout_seconds=self._seconds, on_corrected=note
-            ).run(each.wanted)
+                *client, *withdrawal[:3], timeout_seconds=self._seconds, on_corrected=note
+            ).run(withdrawal.wanted)
 
 
 async def _upheld(
@@ -160,18 +159,21 @@ async def _upheld(
 
     An event may have any time, so whole logs are read: the importer's, and of those who had a twin.
     """
-    wanted, members = defaultdict[str, set[Reading]](set), defaultdict[str, set[str]](set)
+    wanted = defaultdict[str, set[Reading]](set)
+    members = defaultdict[str, set[str]](set)
     for (twin_id, _), own in due.items():
         wanted[twin_id].update(own)
     for twin_id in wanted:
         members[member].add(twin_id)
         with suppress_codes(Code.TWIN_NOT_FOUND, Code.PROTOCOL_TOO_OLD):
             custody = await read_custody(client.reads, twin_id, ENTRIES_MAX)
-            for each in (custody.owner, *(it.receiver for it in custody.entries)):
+            for each in (custody.owner, *(entry.receiver for entry in custody.entries)):
                 members[each].add(twin_id)
-    reader, upheld = LogReader(client.session, client.reads), dict[tuple[str, Reading], str]()
+    reader = LogReader(client.session, client.reads)
+    upheld = dict[tuple[str, Reading], str]()
     for each, twin_ids in members.items():
-        stated, declared = [], set[tuple[int, str]]()
+        stated = []
+        declared = set[tuple[int, str]]()
         async for event in _logged(client, reader, each):
             if event.is_declaration:
                 declared.add(event.key)
@@ -215,7 +217,7 @@ async def _history(
     client: Client, key: tuple[str, str], readings: Iterable[Reading]
 ) -> tuple[set[Sample], set[tuple[str, int]]]:
     """Returns the numbers around some readings, and the reason and time of each correction."""
-    if not (times_us := [each.time_us for each in readings]):
+    if not (times_us := [reading.time_us for reading in readings]):
         return set(), set()
     span = range(min(times_us), max(times_us) + 1)
     if not (samples := await read_samples(client, *key, span)):
@@ -223,5 +225,9 @@ async def _history(
     reader = SeriesReader(client.session, client.reads, *key)
     with redirected(lambda _: None):
         corrections = await reader.corrections(Timestamp(span.start), Timestamp(span.stop))
-    done = {(each.reason, it.time_us) for each in corrections for it in each.changes}
-    return {each for each in samples if isinstance(each[1], int | float)}, done
+    done = {
+        (correction.reason, change.time_us)
+        for correction in corrections
+        for change in correction.changes
+    }
+    return {sample for sample in samples if isinstance(sample[1], int | float)}, done

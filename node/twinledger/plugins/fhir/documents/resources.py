@@ -80,9 +80,11 @@ class Resource:
     @classmethod
     def of(cls, content: dict[str, Any], full_url: str = "") -> Self:
         """Checks a resource as far as an import relies on it."""
-        kind, json = content["resourceType"], json_text(content)
+        kind = content["resourceType"]
+        json = json_text(content)
         _check(content, json + full_url)
-        name, base = _name(content, full_url), _base(full_url)
+        name = _name(content, full_url)
+        base = _base(full_url)
         has_further = any(f'"{key}"' in json for key in (*_FURTHER_REFERENCES, "contained"))
         direct = tuple(dict.fromkeys(_mentions(content, name)))
         further = _further_mentions(content, name) if has_further else ()
@@ -133,7 +135,9 @@ def _check(content: dict[str, Any], json: str) -> None:
 
 def _name(content: dict[str, Any], full_url: str) -> str:
     """Returns its type and id. Without an id, it is known by the first thing that it does have."""
-    kind, url, identifiers = content["resourceType"], _url(full_url), identifier_names(content)
+    kind = content["resourceType"]
+    url = _url(full_url)
+    identifiers = identifier_names(content)
     if own := text(content, "id") or (url and url[3]):
         return f"{kind}/{own}"
     if kind == OBSERVATION:  # a sender makes up a new urn each time, and a panel shares identifiers
@@ -161,8 +165,8 @@ def _base(reference: str) -> str:
 
 def identifiers_of(content: dict[str, Any]) -> list[tuple[str, str]]:
     """Returns the system and value of each identifier that has both."""
-    pairs = ((text(it, "system"), text(it, "value")) for it in objects(content, "identifier"))
-    return [each for each in pairs if all(each)]
+    pairs = ((text(item, "system"), text(item, "value")) for item in objects(content, "identifier"))
+    return [pair for pair in pairs if all(pair)]
 
 
 def identifier_names(content: dict[str, Any]) -> list[str]:
@@ -174,14 +178,14 @@ def identifier_names(content: dict[str, Any]) -> list[str]:
 def _mentions(content: dict[str, Any], own_name: str) -> Iterator[str]:
     """Yields the names in each element of R4 that may refer to a Patient, but for `subject`."""
     references = [*objects(content, "focus"), *objects(content, "performer")]
-    references += (part(each, "other") for each in objects(content, "link"))
+    references += (part(item, "other") for item in objects(content, "link"))
     for reference in filter(None, [*references, part(content, "patient")]):
         yield from _names(_subject(content, reference, "", own_name))
 
 
 def _names(subject: Subject | None) -> list[str]:
     names = (subject.name, *subject.aliases, *subject.identifiers) if subject else ()
-    return [each for each in names if each]
+    return [name for name in names if name]
 
 
 def _further_mentions(content: dict[str, Any], own_name: str) -> Iterator[str]:
@@ -228,41 +232,42 @@ def _subject(
 
 def _by_identifier(reference: dict[str, Any], kind: str) -> tuple[str, ...]:
     """Returns the names that a reference's identifier may stand for. `kind` may be empty."""
-    identifier, kinds = [part(reference, "identifier")], (it for it in SUBJECTS if kind in ("", it))
+    identifier = [part(reference, "identifier")]
+    kinds = (subject for subject in SUBJECTS if kind in ("", subject))
     described = ({"resourceType": it, "identifier": identifier} for it in kinds)
     return tuple(name for each in described for name in identifier_names(each))
 
 
 def _contained(content: dict[str, Any], own_id: str, container: str) -> Subject | None:
-    for each in objects(content, "contained"):
-        if each.get("id") == own_id and each.get("resourceType") in SUBJECTS:
-            aliases = identifier_names(each)
+    for item in objects(content, "contained"):
+        if item.get("id") == own_id and item.get("resourceType") in SUBJECTS:
+            aliases = identifier_names(item)
             # Two people without identifiers can look alike, so each container has its own.
-            name = aliases[0] if aliases else f"{each['resourceType']}#{container}#{_digest(each)}"
+            name = aliases[0] if aliases else f"{item['resourceType']}#{container}#{_digest(item)}"
             return Subject(name, tuple(aliases), is_contained=True)
     return None
 
 
 def kind_of(name: str) -> str:
     """Returns the type in a name that is no `urn:`."""
-    return next(each for each in KINDS if name.startswith(each))
+    return next(kind for kind in KINDS if name.startswith(kind))
 
 
 def names_of(content: dict[str, Any]) -> list[str]:
     """Returns what a Patient or a Device is called."""
     names = [text(each, "name") for each in objects(content, "deviceName")]
-    for each in objects(content, "name"):
-        given = each.get("given")
-        words = [*(given if isinstance(given, list) else ()), text(each, "family")]
+    for item in objects(content, "name"):
+        given = item.get("given")
+        words = [*(given if isinstance(given, list) else ()), text(item, "family")]
         names.append(
-            " ".join(it for it in words if it and isinstance(it, str)) or text(each, "text")
+            " ".join(word for word in words if word and isinstance(word, str)) or text(item, "text")
         )
     return [*filter(None, names)]
 
 
 def summary(content: dict[str, Any]) -> dict[str, Any]:
     """Returns the little by which a person recognizes a Patient or a Device."""
-    identifiers = (text(each, "value") for each in objects(content, "identifier"))
+    identifiers = (text(item, "value") for item in objects(content, "identifier"))
     lists = {"names": names_of(content), "identifiers": [*dict.fromkeys(filter(None, identifiers))]}
     values: dict[str, Any] = {
         key: text(content, key)[:_TEXT_LENGTH_MAX] for key in ("id", "birthDate", "serialNumber")

@@ -80,9 +80,11 @@ def results_of(content: dict[str, Any], json: str) -> tuple[Result, ...]:
         raise ValueError("the Observation lacks a code")
     text(content, "issued")
     time_us, precision = _time(content)
-    exclusion, results = _exclusion(content, json, time_us), []
+    exclusion = _exclusion(content, json, time_us)
+    results = []
     for each, panel in _valued(content):
-        value, quantity = _number(each), part(each, "valueQuantity")
+        value = _number(each)
+        quantity = part(each, "valueQuantity")
         code, display = _concept(part(each, "code"))
         measure = Measure(code, panel, _unit(quantity), precision)
         if own := exclusion or _own_exclusion(each, value, measure):
@@ -161,10 +163,10 @@ def _time(content: dict[str, Any]) -> tuple[int | None, str]:
 
 def _concept(concept: dict[str, Any]) -> tuple[str, str]:
     """Returns `Measure.code` and `Result.display`. Both repeat often, so they share memory."""
-    codings = [each for each in objects(concept, "coding") if text(each, "code")]
-    codings = [each for each in codings if text(each, "system") == _LOINC] or codings
-    codes = sorted({f"{text(each, 'system')}|{each['code']}" for each in codings})
-    displays = (text(concept, "text"), *(text(each, "display") for each in codings))
+    codings = [item for item in objects(concept, "coding") if text(item, "code")]
+    codings = [coding for coding in codings if text(coding, "system") == _LOINC] or codings
+    codes = sorted({f"{text(coding, 'system')}|{coding['code']}" for coding in codings})
+    displays = (text(concept, "text"), *(text(coding, "display") for coding in codings))
     display = next(filter(None, displays), "")[:_TEXT_LENGTH_MAX]
     return sys.intern(" ".join(codes) or text(concept, "text")), sys.intern(display)
 

@@ -36,11 +36,11 @@ def labels_of(resource: Resource) -> set[str]:
 
 def _codes(codings: list[Any]) -> set[str]:
     codes = set[str]()
-    for each in codings:
-        code = each.get("code") if isinstance(each, dict) else None
+    for coding in codings:
+        code = coding.get("code") if isinstance(coding, dict) else None
         if not (isinstance(code, str) and _CODE.fullmatch(code)):
             codes.add(_INVALID)
-        elif not (code in _ORDINARY and each.get("system") in _CONFIDENTIALITY):
+        elif not (code in _ORDINARY and coding.get("system") in _CONFIDENTIALITY):
             codes.add(code)
     return codes
 

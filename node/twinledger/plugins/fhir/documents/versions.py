@@ -49,15 +49,18 @@ def relation(
     `has_moved` says that the present one is about somebody else, and `is_back` that an earlier one
     was about the subject of the new one.
     """
-    if new.base and any(each.base not in ("", new.base) for each in known):
+    if new.base and any(resource.base not in ("", new.base) for resource in known):
         return Relation.ANOTHER
     if new.json == known[-1].json and not has_moved:
         return Relation.SAME
-    content, present = new.content, known[-1].content
+    content = new.content
+    present = known[-1].content
     if _essence(content) == _essence(present) and not has_moved:
         return Relation.SAME
     order = next(filter(None, _orders(content, present)), 0)
-    if order < 0 and any(_essence(content) == _essence(each.content) for each in known[:-1]):
+    if order < 0 and any(
+        _essence(content) == _essence(resource.content) for resource in known[:-1]
+    ):
         return Relation.OLDER
     if new.kind == OBSERVATION:
         doubt = _test_doubt(content, present, has_moved=has_moved, is_back=is_back)
@@ -68,13 +71,14 @@ def relation(
 
 def differ_only_in_mentions(sent: Resource, edited: Resource) -> bool:
     """Returns whether two versions agree, but for the narrative and the edited-out references."""
-    content, taken_out = sent.content, {*sent.mentions} - {*edited.mentions}
+    content = sent.content
+    taken_out = {*sent.mentions} - {*edited.mentions}
 
     def may_differ(value: Any) -> bool:
         parts = [*nested(value)]
         return not taken_out.isdisjoint(names_in(parts, content, sent.name)) or any(
-            it.get("resourceType") == PATIENT or str(it.get("reference")).startswith("#")
-            for it in parts
+            part.get("resourceType") == PATIENT or str(part.get("reference")).startswith("#")
+            for part in parts
         )
 
     one, other = (parsed(_essence(it | {"text": None})) for it in (content, edited.content))
@@ -115,14 +119,15 @@ def _marks(content: dict[str, Any]) -> tuple[int | None, ...]:
 
 def _orders(first: dict[str, Any], second: dict[str, Any]) -> Iterator[int]:
     """Yields 1, 0 or -1 for each sign that both have."""
-    for one, other in zip(_marks(first), _marks(second), strict=True):
-        if one is not None and other is not None:
-            yield (one > other) - (one < other)
+    for mark, other in zip(_marks(first), _marks(second), strict=True):
+        if mark is not None and other is not None:
+            yield (mark > other) - (mark < other)
 
 
 def _contradict(first: dict[str, Any], second: dict[str, Any]) -> bool | None:
     """Returns whether their identifiers tell them apart; None if they have no system in common."""
-    one, other = set(identifiers_of(first)), set(identifiers_of(second))
+    one = set(identifiers_of(first))
+    other = set(identifiers_of(second))
     return one.isdisjoint(other) if dict(one).keys() & dict(other).keys() else None
 
 

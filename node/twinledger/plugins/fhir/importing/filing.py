@@ -70,21 +70,22 @@ class Located(NamedTuple):
 
 def locate(entries: Sequence[Entry], register: Register) -> list[Located]:
     """Returns the Patients and Devices, and then the Observations, each in the files' order."""
-    twin_of, aliases = cache(register.twin_of), defaultdict[object, set[str]](set)
+    twin_of = cache(register.twin_of)
+    aliases = defaultdict[object, set[str]](set)
     subjects = [each for each in entries if each.resource.kind != OBSERVATION]
-    for each in subjects:
-        for key in (*each.resource.aliases, (each.position, each.resource.full_url)):
-            aliases[key].add(twin_of(each.resource.name))
+    for subject in subjects:
+        for key in (*subject.resource.aliases, (subject.position, subject.resource.full_url)):
+            aliases[key].add(twin_of(subject.resource.name))
 
     def twins_of(entry: Entry) -> tuple[str, ...]:
         """A urn of the same bundle counts first, then the import, and then earlier imports."""
         name, others, *_ = entry.resource.subject or Subject()
         known = {
             twin_id
-            for it in others
-            for twin_id in aliases.get((entry.position, it))
-            or aliases.get(it)
-            or register.twins_with(it)
+            for other in others
+            for twin_id in aliases.get((entry.position, other))
+            or aliases.get(other)
+            or register.twins_with(other)
         }
         return tuple(sorted(known or ([twin_of(name)] if name else [])))
 
@@ -136,7 +137,9 @@ class Filing:
         located: Iterable[Located],
         withholding: Withholding,
     ) -> None:
-        self._comparison, self._register, self._dossiers = comparison, register, dossiers
+        self._comparison = comparison
+        self._register = register
+        self._dossiers = dossiers
         self._readers, self._withholding = readers, withholding
         self._subject_labels = cache(self._stored_subject_labels)
         self._last = {each.name: each for each in located if not each.fault}
@@ -166,8 +169,9 @@ class Filing:
 
     def _fault(self, located: Located) -> str:
         """Returns why a resource cannot even be compared, if so."""
-        dossier, resource = self._dossiers[located.twin_id], located.entry.resource
-        others = [self._dossiers[each] for each in self._register.twins_with(located.name)]
+        dossier = self._dossiers[located.twin_id]
+        resource = located.entry.resource
+        others = [self._dossiers[twin_id] for twin_id in self._register.twins_with(located.name)]
         if resource.kind != OBSERVATION:
             others = []
         if any(it.unreadable or (it.twin and it.twin.partial) for it in (dossier, *others)):
@@ -180,11 +184,12 @@ class Filing:
             self._doubtful |= {located.twin_id} if resource.kind != OBSERVATION else set()
             return Relation.ANOTHER.value
         latest_us = self._comparison.compared_at_us + SAMPLE_LEAD_US_MAX
-        return _FUTURE if any(it.time_us > latest_us for it in resource.results) else ""
+        return _FUTURE if any(result.time_us > latest_us for result in resource.results) else ""
 
     def _withheld(self, located: Located) -> str:
         """Returns why others may not get a resource. A subject's labels hold for its results."""
-        entry, of_subject = located.entry, self._subject_labels(located.twin_id)
+        entry = located.entry
+        of_subject = self._subject_labels(located.twin_id)
         labels = self._withholding.labels(labels_of(entry.resource) | entry.labels)
         if entry.resource.kind == OBSERVATION:
             labels |= of_subject
@@ -199,10 +204,11 @@ class Filing:
 
     def _is_erased(self, located: Located, others: Iterable[Dossier]) -> bool:
         """Returns whether a resource is an erased patient's, and no other twin has to lose it."""
-        dossier, name = self._dossiers[located.twin_id], located.name
+        dossier = self._dossiers[located.twin_id]
+        name = located.name
         if located.entry.resource.kind != OBSERVATION:
             return any(self._dossiers[it].is_erased for it in (located.twin_id, *located.others))
-        if any(it.stored_of(name) for it in others if it is not dossier):
+        if any(other.stored_of(name) for other in others if other is not dossier):
             return False
         # If it has left and is nowhere, nothing can tell that this version is outdated.
         return dossier.is_erased or (_has_left(dossier, name) and not dossier.stored_of(name))
@@ -227,10 +233,8 @@ class Filing:
             self._hindrance(located) if is_new and not is_erased else ""
         ):
             return self._refuse(located, cause)
-        is_repeated, revision = (
-            name in self.filed.get(twin_id, ()),
-            history[-1][0].revision if history else 0,
-        )
+        is_repeated = name in self.filed.get(twin_id, ())
+        revision = history[-1][0].revision if history else 0
         for each in former:
             self._dossiers[each].add(Version(name, revision + is_new, None))
         for each in twin_ids[is_erased:]:
@@ -251,9 +255,9 @@ class Filing:
     def _warn_of_numbers(self, name: str, twin_ids: Iterable[str]) -> None:
         """No erasure is to come that would ask for the numbers of an erased patient's result."""
         names = {
-            (twin_id, TOP + self._register.series_of(twin_id, each))
+            (twin_id, TOP + self._register.series_of(twin_id, measure))
             for twin_id in twin_ids
-            for each in measures_of(self._dossiers[twin_id].stored_of(name))
+            for measure in measures_of(self._dossiers[twin_id].stored_of(name))
         }
         if names:
             text = "a result moves to an erased patient, and is not stored, but {}. {}"
@@ -264,7 +268,8 @@ class Filing:
 
     def _relation(self, located: Located, known: Sequence[tuple[str, Resource]]) -> Relation:
         """Compares a resource with its known versions, each of which comes after its twin."""
-        versions, last = [each for _, each in known], self._last[located.name]
+        versions = [each for _, each in known]
+        last = self._last[located.name]
 
         def compared(it: Located) -> Relation:
             is_back = _has_left(self._dossiers[it.twin_id], it.name)
@@ -273,7 +278,8 @@ class Filing:
                 return Relation.SAME
             return relation(it.entry.resource, versions, has_moved=has_moved, is_back=is_back)
 
-        outcome, resource = compared(located), located.entry.resource
+        outcome = compared(located)
+        resource = located.entry.resource
         if outcome is Relation.UNORDERED and self._names_erased(located):
             # The sender still has the version from which the reference was taken out here.
             is_edited = differ_only_in_mentions(resource, versions[-1])
@@ -281,7 +287,7 @@ class Filing:
         is_written = self._comparison.on_conflict is OnConflict.WRITE
         # Of the versions in one import the last wins, so a second import must not write them again.
         if is_written and outcome in _CONFLICTS and compared(last) is Relation.SAME:
-            is_known = any(each.json == resource.json for each in versions)
+            is_known = any(version.json == resource.json for version in versions)
             return (
                 Relation.OLDER if is_known or last.entry.resource.kind == OBSERVATION else outcome
             )
@@ -316,8 +322,8 @@ class Filing:
         if self._names_erased(located):
             return _NAMES_ERASED
         if erased := self._erased_series(twin_id):
-            measures = filter(None, (each.measure for each in resource.results))
-            if any(self._register.series_of(twin_id, each) in erased for each in measures):
+            measures = filter(None, (result.measure for result in resource.results))
+            if any(self._register.series_of(twin_id, measure) in erased for measure in measures):
                 return _SERIES_ERASED
         return self.obstacle(twin_id, folder_of(resource.kind))
 
@@ -325,19 +331,23 @@ class Filing:
         """Returns whether a resource newly names an erased patient, other than by a `link`."""
         resource, patients_of = located.entry.resource, self._register.patients_of
         named = patients_of(resource) - patients_of(replace(resource, mentions=resource.links))
-        for each in self._dossiers[located.twin_id].versions.get(located.name, [])[-1:]:
-            named -= patients_of(each.resource) if each.resource else set()
-        return any(each.is_erased for each in filter(None, map(self._dossiers.get, named)))
+        for version in self._dossiers[located.twin_id].versions.get(located.name, [])[-1:]:
+            named -= patients_of(version.resource) if version.resource else set()
+        return any(dossier.is_erased for dossier in filter(None, map(self._dossiers.get, named)))
 
     def _bases_of(self, twin_id: str) -> set[str]:
         """Returns the server that a twin's resources name for its Patient or Device, if any."""
-        return {each.twin_base for each in self._dossiers[twin_id].present()} - {""}
+        return {resource.twin_base for resource in self._dossiers[twin_id].present()} - {""}
 
     def _erased_series_of(self, twin_id: str) -> set[str]:
         """Returns the series that are erased, unless their erased period takes samples again."""
         twin = self._dossiers[twin_id].twin
         records = twin.private_series if twin else ()
-        return {it.name for it in records if all(one.erased or one.from_us for one in it.bindings)}
+        return {
+            record.name
+            for record in records
+            if all(binding.erased or binding.from_us for binding in record.bindings)
+        }
 
     def _obstacle_of(self, twin_id: str, folder: str) -> str:
         """Old settings must not give new results to a reader whom the owner has removed."""
@@ -345,21 +355,25 @@ class Filing:
             return ""
         if twin.retired or twin.owner != self._register.member:
             return _CLOSED
-        differ = any(each.readers != self._readers for each in parts_of(twin, folder)[-1:])
+        differ = any(content.readers != self._readers for content in parts_of(twin, folder)[-1:])
         series = (it for it in twin.private_series if it.name.startswith(f"{folder}/"))
-        newest = (it.bindings[-1] for it in series if not it.bindings[-1].erased)
+        newest = (
+            private_series.bindings[-1]
+            for private_series in series
+            if not private_series.bindings[-1].erased
+        )
         differ |= folder == RESULTS and any(
-            {*self._readers} - {*it.present_readers} for it in newest
+            {*self._readers} - {*binding.present_readers} for binding in newest
         )
         return _OTHER_READERS.format(folder) if differ else ""
 
 
 def _has_left(dossier: Dossier, name: str) -> bool:
     """Returns whether an Observation has moved away from a twin."""
-    return any(each.resource is None for each in dossier.versions.get(name, [])[-1:])
+    return any(version.resource is None for version in dossier.versions.get(name, [])[-1:])
 
 
 def _indexed(name: str, resource: Resource) -> Iterable[str]:
     """Returns the names by which a later import or erasure must find a resource's twin."""
     own = [name] if resource.kind == OBSERVATION and "#" not in name else []
-    return [*own, *resource.aliases, *(MENTION + each for each in resource.mentions)]
+    return [*own, *resource.aliases, *(MENTION + mention for mention in resource.mentions)]

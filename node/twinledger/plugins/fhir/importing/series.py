@@ -72,8 +72,13 @@ def touched_series(
     comparison: Comparison, register: Register, dossier: Dossier, filed: Mapping[str, Entry]
 ) -> list[Series]:
     """Returns the series of the filed Observations, and counts the results that are in none."""
-    name_of, series = cache(partial(register.series_of, dossier.twin_id)), dict[str, Series]()
-    taken = {each.name for each in dossier.twin.private_series} if dossier.twin else set()
+    name_of = cache(partial(register.series_of, dossier.twin_id))
+    series = dict[str, Series]()
+    taken = (
+        {private_series.name for private_series in dossier.twin.private_series}
+        if dossier.twin
+        else set()
+    )
     for name, entry in filed.items():
         versions = dossier.versions.get(name, [])
         for version in versions:
@@ -113,14 +118,18 @@ class SeriesComparison:
     """Compares series with the ledger, and adds what differs to a comparison."""
 
     def __init__(self, client: Client, comparison: Comparison, seconds: float | None) -> None:
-        self._client, self._comparison, self._seconds = client, comparison, seconds
+        self._client = client
+        self._comparison = comparison
+        self._seconds = seconds
 
     async def compare(self, series: Mapping[str, Sequence[Series]], privacy: Privacy) -> None:
         """Plans the series of each twin."""
 
         async def read(twin_id: str) -> None:
             twin = whole(self._comparison.existing.get(twin_id))
-            bound = {each.name for each in twin.private_series} if twin else set()
+            bound = (
+                {private_series.name for private_series in twin.private_series} if twin else set()
+            )
             for each in (it for it in series[twin_id] if it.name in bound):
                 await self._read(each)
 
@@ -130,7 +139,9 @@ class SeriesComparison:
         await self._conclude(privacy)
 
     def _add(self, series: Series) -> None:
-        comparison, held, unseen = self._comparison, series.held, series.unseen
+        comparison = self._comparison
+        held = series.held
+        unseen = series.unseen
         spare = defaultdict[int, list[tuple[Any, Position]]](list)
         for result, position in series.former:
             values = held.get(_key(result), [])
@@ -140,7 +151,8 @@ class SeriesComparison:
         if series.is_unsettled:
             comparison.accounts.add(Item.READINGS, Fate.READ)
             self._refuse(series.former[0][1], _UNSEEN, f"{series.name} of {series.twin_id}", 1)
-        new, changes = [], []
+        new = []
+        changes = []
         for result, position in series.stated:
             values = held.setdefault(_key(result), [])
             if len(values) >= series.wanted[_key(result)]:
@@ -162,7 +174,7 @@ class SeriesComparison:
 
     async def _read(self, series: Series) -> None:
         """Fills in what the ledger has."""
-        times_us = [each.time_us for each, _ in (*series.stated, *series.former)]
+        times_us = [result.time_us for result, _ in (*series.stated, *series.former)]
         span = range(min(times_us), max(times_us) + 1)
         bounds = Timestamp(span.start), Timestamp(span.stop)
         reader = SeriesReader(self._client.session, self._client.reads, series.twin_id, series.name)
@@ -170,7 +182,7 @@ class SeriesComparison:
             with redirected(lambda _: None):
                 samples = await reader.samples(*bounds)
                 held = _as_imported(samples, ())
-                if series.former or any(_key(it) not in held for it, _ in series.stated):
+                if series.former or any(_key(result) not in held for result, _ in series.stated):
                     held = _as_imported(samples, await reader.corrections(*bounds))
         except LedgerError as error:
             if error.code not in (Code.SERIES_ERASED, Code.SERIES_IS_PRIVATE):
@@ -185,8 +197,10 @@ class SeriesComparison:
         new: Sequence[tuple[Result, Position]],
         changes: Sequence[tuple[SampleChange, Position]],
     ) -> None:
-        comparison, key = self._comparison, (series.twin_id, series.name)
-        staging, runs = comparison.staging, dict[str, SampleRun]()
+        comparison = self._comparison
+        key = (series.twin_id, series.name)
+        staging = comparison.staging
+        runs = dict[str, SampleRun]()
         for result, (file, line) in new:
             empty = SampleRun(file, *key, [], [], [], is_from_ledger=True, has_typed_id=False)
             run = runs.setdefault(file, empty)
@@ -211,7 +225,7 @@ class SeriesComparison:
         await private.find(privacy)
         for series in staging.series.values():
             hours = [*staging.spool.staged(series.number, str(series))]
-            count = sum(len(each.lines) for each in hours)
+            count = sum(len(hour.lines) for hour in hours)
             if refusals := private.refusals(series, hours):
                 error = refusals[0][1]
                 self._refuse(series.position, private_cause_of(error), error.detail, count)
@@ -220,7 +234,7 @@ class SeriesComparison:
                 comparison.new["samples"] += count
                 comparison.series_count += 1
         state = await self._client.reads.consortium(self._seconds, allow_uncertified=False)
-        await private.conclude([each.name for each in state.consortium.members])
+        await private.conclude([member.name for member in state.consortium.members])
 
     def _refuse(self, position: Position, cause: str, detail: str, count: int) -> None:
         self._comparison.refuse(position, cause, detail, count=count)
@@ -237,7 +251,12 @@ def _as_imported(
     held = defaultdict[bytes, list[Any]](list)
     for time_us, value in samples:
         held[sample_identity(time_us, value)].append(value)
-    by_people = [it for each in corrections if each.reason != REASON for it in each.changes]
+    by_people = [
+        sample_change
+        for correction in corrections
+        if correction.reason != REASON
+        for sample_change in correction.changes
+    ]
     for change in reversed(by_people):
         values = [None] if change.withdrawn else held[sample_identity(change.time_us, change.new)]
         if values:

@@ -90,14 +90,15 @@ class FhirImport(Standard):
         opener = Opener(client.session)
         await self._register.read(client.session, client.reads, opener, self.timeout_seconds)
         self._withholding = Withholding.of(self.choices, member)
-        given = [each.content for each in self.entries]
+        given = [entry.content for entry in self.entries]
         entries = [*map(self._withholding.stored, given)]
         self._narratives = sum(map(is_not, entries, given, strict=True))
         self._located = locate(entries, self._register)
 
     async def compare(self, client: Client, comparison: Comparison) -> None:
         """Plans the twins, their files and values, and their series."""
-        register, opener = self._register, Opener(client.session)
+        register = self._register
+        opener = Opener(client.session)
         readers = await self._readers(client, opener)
         dossiers = await self._dossiers(client, opener)
         filing = Filing(comparison, register, dossiers, readers, self._located, self._withholding)
@@ -115,7 +116,8 @@ class FhirImport(Standard):
             for own in series[twin_id]:  # an interrupted import may have left samples to send
                 own.obstacle = filing.obstacle(twin_id, RESULTS)
             values = self._values(dossier, series[twin_id], filing.patients.get(twin_id, ""))
-            logs, copies = [*dossier.logs.values()], self.choices.copies
+            logs = [*dossier.logs.values()]
+            copies = self.choices.copies
             update = Update(twin_id, dossier.twin, values, logs, readers, copies)
             self._plan(comparison, update, next(iter(filed.values())))
             await asyncio.sleep(0)
@@ -136,7 +138,7 @@ class FhirImport(Standard):
         if not leftovers:
             return
         erasure = operations.erase_content(twin_id, leftovers[0].path)
-        self._leftovers[twin_id] = {each.name for each in leftovers}
+        self._leftovers[twin_id] = {leftover.name for leftover in leftovers}
         comparison.new["files"] += 1
         comparison.notes += [_MOVED] * (len(self._leftovers) == 1)
         try:
@@ -150,7 +152,9 @@ class FhirImport(Standard):
         """Returns the readers of all that the import stores. A mistyped one stops it here."""
         named = await Stager(client.writer, opener).readers(self.choices.readers or ())
         state = await client.reads.consortium(self.timeout_seconds, allow_uncertified=False)
-        if unknown := sorted(it for it in holders_of(named) if not state.consortium.member(it)):
+        if unknown := sorted(
+            holder for holder in holders_of(named) if not state.consortium.member(holder)
+        ):
             step = "Name other readers with --for. Nothing was recorded."
             raise LedgerError(Code.MEMBER_NOT_FOUND, unknown[0], next_step=step)
         for name in (it.partition(":")[2] for it in named if it.startswith("identity:")):
@@ -171,7 +175,7 @@ class FhirImport(Standard):
     def _values(self, dossier: Dossier, series: list[Series], patient: str) -> dict[str, Any]:
         """Returns the private values to set: the missing legends, and whose twin it is."""
         contents = dossier.twin.contents if dossier.twin else ()
-        stored = {each.path for each in contents if not each.erased}
+        stored = {content.path for content in contents if not content.erased}
         values: dict[str, Any] = {
             it.name: it.legend for it in series if it.stated and f"reported/{it.name}" not in stored
         }
@@ -192,7 +196,8 @@ class FhirImport(Standard):
         elif update.file_count:
             label = comparison.models[twin_id] = label_of(twin_id)
             creation = operations.create_twin(twin_id, model=label)
-            raw, cost = creation.SerializeToString(), Cost.of(creation, comparison.limits)
+            raw = creation.SerializeToString()
+            cost = Cost.of(creation, comparison.limits)
             write = Write(raw, cost, "twins", 1, (twin_id,), entry.exact_position)
             comparison.plan(comparison.creations, write)
         if update.values or update.file_count:
@@ -238,7 +243,8 @@ class FhirImport(Standard):
             return warning
         labels = sorted({label_of(each) for each in (*self._updates, warning.fields["twin"])})
         grants = (
-            Step.GRANT_MODEL.inline(model=it, subject=reader, permission="read") for it in labels
+            Step.GRANT_MODEL.inline(model=label, subject=reader, permission="read")
+            for label in labels
         )
         is_member = reader == f"member:{member_of_reader(reader)}"
         who = f"{reader}, except its admins and auditors," if is_member else reader
@@ -257,7 +263,8 @@ async def _require_no_retention(client: Client, member: str) -> None:
 
 def _conflict(comparison: Comparison, choices: Choices) -> LedgerError | None:
     """Returns the error for conflicts, whose usual advice is about samples. Refusals come first."""
-    conflicts, is_refused = comparison.conflicts.grouped(), bool(comparison.refusals.grouped())
+    conflicts = comparison.conflicts.grouped()
+    is_refused = bool(comparison.refusals.grouped())
     is_first = choices.skip_refused or not is_refused
     if not (conflicts and is_first and choices.on_conflict is OnConflict.STOP):
         return None

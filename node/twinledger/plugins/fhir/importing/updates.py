@@ -41,7 +41,7 @@ class Update(NamedTuple):
     @property
     def file_count(self) -> int:
         """The number of its files."""
-        return sum(each.change_count for each in self.logs)
+        return sum(log.change_count for log in self.logs)
 
 
 async def send_register(
@@ -68,17 +68,20 @@ async def send_update(
     if update.values:
         changes = operations.update_twin(twin_id, set=update.values).update_twin.changes
         # In the order of the files, the ledger would show which series are of the same test.
-        sources[update.readers] = sorted(value_sources(changes, limits), key=lambda it: it.path)
+        sources[update.readers] = sorted(
+            value_sources(changes, limits), key=lambda source: source.path
+        )
     for log in (each for each in update.logs if each.added):
         sources[log.readers or update.readers] += log.sources()
-    stager, puts = Stager(client.writer, Opener(client.session)), list[Operation]()
+    stager = Stager(client.writer, Opener(client.session))
+    puts = list[Operation]()
     for readers, own in sources.items():
         puts += await stager.stage(twin_id, own, Terms(readers, update.copies, None, None, seconds))
     version = update.twin.version if update.twin else 1
     for transaction in _packed(puts, limits):
         receipt = await _commit(client, twin_id, version, transaction, seconds)
         version += len(transaction)
-        files = sum(is_file(each.put_content.path) for each in transaction)
+        files = sum(is_file(operation.put_content.path) for operation in transaction)
         delivery.note_recorded("files", files, [receipt])
         delivery.note_recorded("private_values", len(transaction) - files, ())
 
@@ -98,14 +101,20 @@ async def destroy_leftovers(
     """
     await client.session.linearize(seconds)
     twin = await client.reads.complete_twin(twin_id, seconds)
-    dossier, opener = Dossier(twin_id, twin, [RESULTS]), Opener(client.session)
+    dossier = Dossier(twin_id, twin, [RESULTS])
+    opener = Opener(client.session)
     await dossier.read(client.session, opener.holders, seconds)
     if not (leftovers := dossier.leftovers(names, register.patients_of)):
         return None
-    unused = {register.series_of(twin_id, each) for each in dossier.destroy(leftovers)}
-    legends = (it for it in twin.contents if it.path.removeprefix("reported/") in unused)
-    erasures = [operations.erase_content(twin_id, it.path) for it in legends if not it.erased]
-    version, log = twin.version, dossier.logs[RESULTS]
+    unused = {register.series_of(twin_id, measure) for measure in dossier.destroy(leftovers)}
+    legends = (
+        content for content in twin.contents if content.path.removeprefix("reported/") in unused
+    )
+    erasures = [
+        operations.erase_content(twin_id, legend.path) for legend in legends if not legend.erased
+    ]
+    version = twin.version
+    log = dossier.logs[RESULTS]
     for transaction in _packed(erasures, client.session.limits):
         await _commit(client, twin_id, version, transaction, seconds)
         version += len(transaction)
@@ -116,7 +125,9 @@ async def destroy_leftovers(
 
 
 def _packed(changes: list[Operation], limits: Limits) -> Iterator[list[Operation]]:
-    items = ((str(number), Cost.of(it, limits), it) for number, it in enumerate(changes))
+    items = (
+        (str(number), Cost.of(change, limits), change) for number, change in enumerate(changes)
+    )
     return Room.of(limits, per_block=2).pack(items)
 
 

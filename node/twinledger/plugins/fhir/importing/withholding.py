@@ -44,7 +44,8 @@ class Withholding(NamedTuple):
 
     def stored(self, entry: Entry) -> Entry:
         """Returns an entry without its narratives, unless it needs them or they are shared."""
-        given, bare = entry.resource, self._bare(entry.resource)
+        given = entry.resource
+        bare = self._bare(entry.resource)
         if bare is given or (bare.name, bare.subject) != (given.name, given.subject):
             return entry
         return entry._replace(resource=bare)

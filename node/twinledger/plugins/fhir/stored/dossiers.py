@@ -84,7 +84,7 @@ class Dossier:
     def __init__(self, twin_id: str, twin: Twin | None, folders: Iterable[str] = FOLDERS) -> None:
         self.twin_id: str = twin_id
         self.twin: Twin | None = twin
-        self.logs: dict[str, Log] = {each: Log(each) for each in folders}
+        self.logs: dict[str, Log] = {folder: Log(folder) for folder in folders}
         self.versions: defaultdict[str, list[Version]] = defaultdict(list)
         self.unreadable: list[str] = []
 
@@ -110,7 +110,7 @@ class Dossier:
 
     def has_lost(self, folder: str) -> bool:
         """Returns whether the log of a folder is erased."""
-        return any(each.erased for each in parts_of(self.twin, folder)[-1:])
+        return any(content.erased for content in parts_of(self.twin, folder)[-1:])
 
     def present(self) -> Iterator[Resource]:
         """Yields the newest version of each resource that is still here."""
@@ -119,7 +119,9 @@ class Dossier:
 
     def resources(self) -> Iterator[Resource]:
         """Yields every version of every resource."""
-        return filter(None, (it.resource for each in self.versions.values() for it in each))
+        return filter(
+            None, (version.resource for each in self.versions.values() for version in each)
+        )
 
     def versions_in(self, folder: str) -> list[Version]:
         """Returns all versions in the log of a folder."""
@@ -133,7 +135,8 @@ class Dossier:
 
     def add(self, version: Version) -> None:
         """Adds a version to its log. An Observation that moves on at once is never stored here."""
-        versions, log = self.versions[version.name], self.logs[folder_of(kind_of(version.name))]
+        versions = self.versions[version.name]
+        log = self.logs[folder_of(kind_of(version.name))]
         while version.resource is None and versions and not versions[-1].path:
             del log.added[versions.pop().line()]
         versions.append(version)
@@ -141,7 +144,7 @@ class Dossier:
 
     def stored_of(self, name: str) -> list[Version]:
         """Returns the versions of a name that have a resource."""
-        return [each for each in self.versions.get(name, ()) if each.resource]
+        return [version for version in self.versions.get(name, ()) if version.resource]
 
     def moved_here(self) -> list[str]:
         """Returns the names of the Observations of which other twins have had versions."""
@@ -164,9 +167,9 @@ class Dossier:
             newest = versions[-1].resource if versions else None
             named = patients_of(newest) | {self.twin_id} if newest else set()
             leftovers += (
-                each
-                for each in versions[:-1]
-                if each.resource and (newest is None or patients_of(each.resource) - named)
+                version
+                for version in versions[:-1]
+                if version.resource and (newest is None or patients_of(version.resource) - named)
             )
         return leftovers
 
@@ -175,17 +178,25 @@ class Dossier:
 
         Returns the tests of which no version is left.
         """
-        leftovers, log = {*leftovers}, self.logs[RESULTS]
-        log.discard(paths := {each.path for each in leftovers})
-        staying = [it for each in self.versions.values() for it in each if it not in leftovers]
-        log.added |= dict.fromkeys(it.line() for it in staying if it.path in paths)
+        leftovers = {*leftovers}
+        log = self.logs[RESULTS]
+        log.discard(paths := {leftover.path for leftover in leftovers})
+        staying = [
+            version
+            for each in self.versions.values()
+            for version in each
+            if version not in leftovers
+        ]
+        log.added |= dict.fromkeys(version.line() for version in staying if version.path in paths)
         return measures_of(leftovers) - measures_of(staying)
 
 
 def measures_of(versions: Iterable[Version]) -> set[Measure]:
     """Returns the tests of which some versions have samples."""
-    results = (it for each in versions if each.resource for it in each.resource.results)
-    return {each.measure for each in results if each.measure}
+    results = (
+        result for version in versions if version.resource for result in version.resource.results
+    )
+    return {result.measure for result in results if result.measure}
 
 
 def label_of(twin_id: str) -> str:

@@ -114,8 +114,8 @@ def _sharing_error(subject: str, labels: list[str], has_narratives: bool) -> Led
 def check_unsharing(twin: Twin, name: str, readers: frozenset[str]) -> None:
     """Raises BAD_REQUEST if a removed reader would go on reading the same in a file."""
     for folder, copy in _copies(twin, name):
-        named = (it for it in readers if it.startswith(("member:", "identity:")))
-        covering = readers | {f"member:{it}" for it in holders_of(named)}
+        named = (reader for reader in readers if reader.startswith(("member:", "identity:")))
+        covering = readers | {f"member:{holder}" for holder in holders_of(named)}
         if staying := sorted(covering.intersection(copy.readers)):
             detail = f"{copy.path} has the same data as {name}, and would stay for {staying[0]}"
             step = Step.UNSHARE_CONTENT.inline(twin=twin.id, content_name=folder, subject=staying)
@@ -133,8 +133,8 @@ def _reaches(twin: Twin, name: str, folder: str) -> bool:
     """Returns whether a name stands for anything that an import has put below a folder."""
 
     def paths(top: str) -> set[str]:
-        series = {each.name for each in series_named(twin, top)}
-        return series | {each.path for each in records_named(twin, top) if not each.erased}
+        series = {private_series.name for private_series in series_named(twin, top)}
+        return series | {record.path for record in records_named(twin, top) if not record.erased}
 
     is_imported = bool(FHIR_TWIN_ID.fullmatch(twin.id) and parts_of(twin, folder))
     return is_imported and not paths(name).isdisjoint(paths(folder))
@@ -142,7 +142,7 @@ def _reaches(twin: Twin, name: str, folder: str) -> bool:
 
 def _copies(twin: Twin, name: str) -> Iterator[tuple[str, Content]]:
     """Yields what a name does not reach, although it has the same data as something reached."""
-    reached = {each.path for each in records_named(twin, name)}
+    reached = {record.path for record in records_named(twin, name)}
     for folder in (each for each in FOLDERS if _reaches(twin, name, each)):
         copies = records_named(twin, DETAILS) if folder == DETAILS else parts_of(twin, folder)
-        yield from ((folder, it) for it in copies if not (it.erased or it.path in reached))
+        yield from ((folder, copy) for copy in copies if not (copy.erased or copy.path in reached))

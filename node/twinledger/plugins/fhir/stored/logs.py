@@ -32,8 +32,10 @@ _GZIP: Final = 31
 
 def parts_of(twin: Twin | None, folder: str) -> list[Content]:
     """Returns the records of a log's files in their order, erased ones too."""
-    paths = ((each, _PATH.fullmatch(each.path)) for each in (twin.contents if twin else ()))
-    return [each for each, path in paths if path and path[1] == folder]
+    paths = (
+        (content, _PATH.fullmatch(content.path)) for content in (twin.contents if twin else ())
+    )
+    return [content for content, path in paths if path and path[1] == folder]
 
 
 @dataclass(slots=True)
@@ -65,21 +67,23 @@ class Log:
             LedgerError: NOT_A_READER, BAD_CONTENT, or as `Download.chunks`.
         """
         lines: list[tuple[str, bytes]] = []
-        for content in (each for each in parts_of(twin, self.folder) if not each.erased):
+        for content in (part for part in parts_of(twin, self.folder) if not part.erased):
             members = frozenset(content.present_holders)
             if holders.own not in members:
                 raise LedgerError(Code.NOT_A_READER, str(content.reference))
             download = Download(session, holders, content.reference, members, seconds)
-            self.last, self.readers = await _unpacked(download, content), content.readers
+            self.last = await _unpacked(download, content)
+            self.readers = content.readers
             self.number = int(content.path.rpartition("/")[2][:4])
-            lines += ((content.path, each) for each in self.last.splitlines())
+            lines += ((content.path, line) for line in self.last.splitlines())
         return lines
 
     def discard(self, paths: Iterable[str]) -> None:
         """Notes that some files are to be erased. None of them gets a line."""
         self.discarded = sorted(paths)
         if self._path(self.number) in self.discarded:
-            self.number, self.last = self.number + 1, b""
+            self.number = self.number + 1
+            self.last = b""
 
     def sources(self) -> Iterator[Source]:
         """Yields the files that change."""
@@ -96,18 +100,24 @@ class Log:
         return sum(1 for _ in self._changed())
 
     def _changed(self) -> Iterator[tuple[int, Iterable[bytes]]]:
-        number, lines, size = self.number, [self.last], len(self.last)
+        number = self.number
+        lines = [self.last]
+        size = len(self.last)
         for line in (f"{each}\n".encode() for each in self.added):
             if size >= FULL_BYTES:
                 yield from [(number, lines)] if lines[1:] else ()
-                number, lines, size = number + 1, [b""], 0
+                number = number + 1
+                lines = [b""]
+                size = 0
             lines.append(line)
             size += len(line)
         yield from [(number, lines)] if lines[1:] else ()
 
 
 async def _unpacked(download: Download, content: Content) -> bytes:
-    unpacker, raw, size = zlib.decompressobj(_GZIP), b"", 0
+    unpacker = zlib.decompressobj(_GZIP)
+    raw = b""
+    size = 0
     async with aclosing(download.chunks()) as chunks:
         async for chunk in chunks:
             size += len(chunk)

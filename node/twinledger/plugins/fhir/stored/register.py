@@ -72,7 +72,9 @@ class Register:
             raise self._unreadable() if error.code is Code.NOT_A_READER else error from None
         if not (isinstance(key, str) and _HEX.fullmatch(key)):
             raise damaged(content.reference)
-        self.key, self.is_new, self.readers = key, False, content.readers
+        self.key = key
+        self.is_new = False
+        self.readers = content.readers
         try:
             for line in (json.loads(each) for _, each in lines):
                 for name in line["names"]:

@@ -49,7 +49,10 @@ class Search:
         register: Register,
         seconds: float | None,
     ) -> None:
-        self._writer, self._reads, self._opener, self._seconds = writer, reads, opener, seconds
+        self._writer = writer
+        self._reads = reads
+        self._opener = opener
+        self._seconds = seconds
         self._register = register
         self._remains = defaultdict[wording.Kind, set[tuple[str, str]]](set)
         """By kind, each twin with the name to erase there."""
@@ -75,8 +78,14 @@ class Search:
             for twin_id in sorted(formers - {twin.id}):
                 with suppress_codes(Code.TWIN_NOT_FOUND):
                     await self._check_former(await self._twin(twin_id), own, moved)
-            observations = (each for each in own.resources() if each.kind == OBSERVATION)
-            named = {it for each in observations for it in register.patients_of(each)}
+            observations = (
+                resource for resource in own.resources() if resource.kind == OBSERVATION
+            )
+            named = {
+                patient
+                for observation in observations
+                for patient in register.patients_of(observation)
+            }
             self._may_be_awaited = DETAILS not in folders and bool(named - {twin.id})
             is_whole = DETAILS in folders or not parts_of(twin, DETAILS)
             await self._find_mentions(own, names, FOLDERS if is_whole else (RESULTS,))
@@ -112,8 +121,8 @@ class Search:
         if any(map(dossier.stored_of, names)):
             await self._note(wording.MOVING, twin, RESULTS, _erasures(twin, f"file/{RESULTS}"))
             return
-        measures = measures_of(it for each in names for it in own.stored_of(each))
-        tests = {self._register.series_of(twin.id, each) for each in measures}
+        measures = measures_of(version for name in names for version in own.stored_of(name))
+        tests = {self._register.series_of(twin.id, measure) for measure in measures}
         for each, is_by_import in (await self._keeping(twin, dossier)).items():
             if is_by_import or each in tests:
                 erasure = operations.erase_series(twin.id, [each])
@@ -126,38 +135,47 @@ class Search:
 
         With each comes whether an import made such a correction.
         """
-        has_lost = any(each.erased for each in parts_of(twin, RESULTS))
+        has_lost = any(content.erased for content in parts_of(twin, RESULTS))
         if not has_lost or dossier.unreadable or self._register.is_new:
             return {}
-        stored, keeping = defaultdict[str, set[bytes]](set), {}
-        for it in (result for each in dossier.resources() for result in each.results):
+        stored = defaultdict[str, set[bytes]](set)
+        keeping = {}
+        for it in (result for resource in dossier.resources() for result in resource.results):
             if it.measure:
                 name = self._register.series_of(twin.id, it.measure)
                 stored[name].add(sample_identity(it.time_us, it.value))
-        for name in (each.name for each in twin.private_series):
+        for name in (series.name for series in twin.private_series):
             reader = SeriesReader(self._writer.session, self._reads, twin.id, name)
             with suppress_codes(Code.SERIES_ERASED), redirected(lambda _: None):
                 corrections = await reader.corrections(None, None)
                 if times_us := _times_of_other_numbers(corrections, stored[name]):
                     own = (
-                        it for each in corrections if each.reason == REASON for it in each.changes
+                        change
+                        for correction in corrections
+                        if correction.reason == REASON
+                        for change in correction.changes
                     )
-                    keeping[name] = any(each.time_us in times_us for each in own)
-                elif any(it.kind != "erased" for it in (await reader.samples(None, None)).gaps):
+                    keeping[name] = any(change.time_us in times_us for change in own)
+                elif any(gap.kind != "erased" for gap in (await reader.samples(None, None)).gaps):
                     self._unread.append(twin.id)
         return keeping
 
     async def _find_mentions(self, own: Dossier, names: set[str], folders: Sequence[str]) -> None:
         register = self._register
-        links = {it for each in own.present() if each.kind == PATIENT for it in each.links}
+        links = {
+            link
+            for resource in own.present()
+            if resource.kind == PATIENT
+            for link in resource.links
+        }
         linked = _twins_named(register, links) if DETAILS in folders else set()
-        others = {it for each in names for it in register.twins_with(MENTION + each)}
+        others = {it for name in names for it in register.twins_with(MENTION + name)}
         for twin_id in sorted(
             (linked | others | await self._unindexed(own.twin_id)) - {own.twin_id}
         ):
             with suppress_codes(Code.TWIN_NOT_FOUND):
                 twin = await self._twin(twin_id)
-                if twin_id in linked and not all(each.erased for each in twin.contents):
+                if twin_id in linked and not all(content.erased for content in twin.contents):
                     self._remains[wording.LINKED].add((twin_id, "--all"))
                     continue
                 dossier = await self._dossier(twin, folders)
@@ -172,15 +190,31 @@ class Search:
         if source not in map(_source_of, self._register.incomplete):
             return set()
         request = twin_requests.listing(f"{source}-", self._register.member, "", False, "")
-        return {it.id async for it in self._reads.summaries(request) if _source_of(it.id) == source}
+        return {
+            summary.id
+            async for summary in self._reads.summaries(request)
+            if _source_of(summary.id) == source
+        }
 
     async def _check_observations(
         self, twin: Twin, dossier: Dossier, patient_id: str, names: set[str]
     ) -> None:
-        observations = (each for each in dossier.resources() if each.kind == OBSERVATION)
-        if naming := [each for each in observations if not names.isdisjoint(each.mentions)]:
-            sure = [each for each in naming if patient_id in self._register.patients_of(each)]
-            is_editable = any("#" not in it.name or identifiers_of(it.content) for it in sure)
+        observations = (
+            resource for resource in dossier.resources() if resource.kind == OBSERVATION
+        )
+        if naming := [
+            observation
+            for observation in observations
+            if not names.isdisjoint(observation.mentions)
+        ]:
+            sure = [
+                resource
+                for resource in naming
+                if patient_id in self._register.patients_of(resource)
+            ]
+            is_editable = any(
+                "#" not in resource.name or identifiers_of(resource.content) for resource in sure
+            )
             must_wait = sure and not self._may_be_awaited
             if must_wait and await self._spares_others(twin, dossier, patient_id, is_editable):
                 await self._note(
@@ -192,17 +226,17 @@ class Search:
     async def _check_details(
         self, twin: Twin, dossier: Dossier, patient_id: str, names: set[str]
     ) -> None:
-        for each in dossier.resources():
-            if each.kind == OBSERVATION or names.isdisjoint(each.mentions):
+        for resource in dossier.resources():
+            if resource.kind == OBSERVATION or names.isdisjoint(resource.mentions):
                 continue
-            is_present = not names.isdisjoint(each.links) and each in dossier.present()
-            if is_present and each.kind == PATIENT:
+            is_present = not names.isdisjoint(resource.links) and resource in dossier.present()
+            if is_present and resource.kind == PATIENT:
                 self._remains[wording.LINKED].add((twin.id, "--all"))
                 continue
             if is_present:
                 is_sure = await self._has_patient(twin, patient_id)
             else:
-                is_sure = patient_id in self._register.patients_of(each)
+                is_sure = patient_id in self._register.patients_of(resource)
             must_wait = is_sure and await self._spares_others(twin, dossier, patient_id, is_present)
             if must_wait and await self._may(_erasures(twin, DETAILS)):
                 kind = wording.USING if is_present else wording.NAMED
@@ -218,24 +252,26 @@ class Search:
         if is_editable and not (twin.retired or any(map(dossier.has_lost, FOLDERS))):
             return True
         patients = {*filter(is_patient, [twin.id])}
-        for each in dossier.resources():
-            named = self._register.patients_of(each)
-            if each.links and not named:  # a patient whom no import has brought
+        for resource in dossier.resources():
+            named = self._register.patients_of(resource)
+            if resource.links and not named:  # a patient whom no import has brought
                 return False
             patients |= named
         try:
-            others = [await self._twin(each) for each in patients - {patient_id}]
+            others = [await self._twin(patient) for patient in patients - {patient_id}]
         except LedgerError:
             return False
-        return all(it.erased for each in others for it in each.contents)
+        return all(content.erased for other in others for content in other.contents)
 
     async def _has_patient(self, device: Twin, patient_id: str) -> bool:
         """Returns whether a Device surely has this patient.
 
         Two bundles may share a urn, so the twin that the import took for its patient decides.
         """
-        for each in (it for it in records_named(device, f"reported/{DETAILS}") if not it.erased):
-            value = (await self._opener.open_one(each.reference, frozenset(), self._seconds)).value
+        for content in (it for it in records_named(device, f"reported/{DETAILS}") if not it.erased):
+            value = (
+                await self._opener.open_one(content.reference, frozenset(), self._seconds)
+            ).value
             if isinstance(value, dict) and value.get("patient", patient_id) != patient_id:
                 return False
         return True
@@ -266,29 +302,32 @@ class Search:
 
 
 def _erasures(twin: Twin, name: str) -> list[Operation]:
-    paths = (each.path for each in records_named(twin, name) if not each.erased)
-    return [operations.erase_content(twin.id, each) for each in paths]
+    paths = (record.path for record in records_named(twin, name) if not record.erased)
+    return [operations.erase_content(twin.id, path) for path in paths]
 
 
 def _times_of_other_numbers(corrections: Sequence[Correction], stored: set[bytes]) -> set[int]:
     """Returns the times of the changed samples that did not begin as one of the stored ones."""
-    known, times_us = set(stored), set[int]()
-    for it in (it for each in corrections for it in each.changes):
-        if sample_identity(it.time_us, it.old) in known:
-            known.add(sample_identity(it.time_us, it.new))
+    known = set(stored)
+    times_us = set[int]()
+    for change in (
+        sample_change for correction in corrections for sample_change in correction.changes
+    ):
+        if sample_identity(change.time_us, change.old) in known:
+            known.add(sample_identity(change.time_us, change.new))
         else:
-            times_us.add(it.time_us)
+            times_us.add(change.time_us)
     return times_us
 
 
 def _names_of(patient: Dossier) -> set[str]:
     """Returns the names of a patient, also if only its Observations have come."""
     names = set[str]()
-    for each in patient.resources():
-        if each.subject:
-            names |= {each.subject.name, *each.subject.aliases}
-        elif each.kind == PATIENT:
-            names |= {each.name, *each.aliases}
+    for resource in patient.resources():
+        if resource.subject:
+            names |= {resource.subject.name, *resource.subject.aliases}
+        elif resource.kind == PATIENT:
+            names |= {resource.name, *resource.aliases}
     return names - {""}
 
 
@@ -298,5 +337,5 @@ def _source_of(twin_id: str) -> str:
 
 def _twins_named(register: Register, names: set[str]) -> set[str]:
     """Returns the twins that some names lead to. They need not exist."""
-    twin_ids = {register.twin_of(each) for each in names if each.startswith(PATIENT)}
-    return twin_ids | {it for each in names for it in register.twins_with(each)}
+    twin_ids = {register.twin_of(name) for name in names if name.startswith(PATIENT)}
+    return twin_ids | {twin_id for name in names for twin_id in register.twins_with(name)}

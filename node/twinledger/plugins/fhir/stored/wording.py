@@ -52,7 +52,7 @@ CORRECTED: Final = MOVED._replace(
 
 def sentences(kind: Kind, names: Collection[tuple[str, str]]) -> tuple[str, str]:
     """Returns what some twins keep, and how to erase the name that comes with each."""
-    steps = _listed([erasure_step(*each) for each in names])
+    steps = _listed([erasure_step(*name) for name in names])
     return kind.fact.format(_listed({twin_id for twin_id, _ in names})), kind.remedy.format(steps)
 
 

@@ -91,7 +91,9 @@ class UnknownOutcome(ErrorBody):
 
 async def run(write: Write, action: Action, twin_id: str = "") -> Written:
     """Submits an action, asks for its approval or tries it out, as the request says."""
-    signer, actor, action = write.signer, write.actor, replace(action, consent=write.consent)
+    signer = write.signer
+    actor = write.actor
+    action = replace(action, consent=write.consent)
     if (reason := write.request.query_params.get("ask")) is not None:
         action = ask_approval(action, reason, write.subjects("approvers") or ())
     try:
@@ -111,8 +113,12 @@ async def run(write: Write, action: Action, twin_id: str = "") -> Written:
             stage = Stage.CERTIFIED
         else:
             warnings += (_LAGGING,)
-    asked = [int(it.subject) for it in receipt.events if it.kind is EventKind.APPROVAL_ASKED]
-    versions = [it.version for it in receipt.events if it.subject == twin_id and it.version]
+    asked = [
+        int(event.subject) for event in receipt.events if event.kind is EventKind.APPROVAL_ASKED
+    ]
+    versions = [
+        event.version for event in receipt.events if event.subject == twin_id and event.version
+    ]
     return Written(
         receipt.transaction_id,
         stage,
@@ -139,18 +145,20 @@ async def _dry_run(write: Write, action: Action) -> Written:
 
 
 def _deferrals(receipt: TransactionReceipt) -> Iterator[Finding]:
-    for each in receipt.approvals:
-        if not each.executed:
-            why = f" ({each.code})" if each.code else ""
-            text = f"Your answer counts, but approval {each.number} was not executed{why}."
-            yield Finding("APPROVAL_DEFERRED", text, approval=str(each.number))
+    for approval in receipt.approvals:
+        if not approval.executed:
+            why = f" ({approval.code})" if approval.code else ""
+            text = f"Your answer counts, but approval {approval.number} was not executed{why}."
+            yield Finding("APPROVAL_DEFERRED", text, approval=str(approval.number))
 
 
 def answer(written: Written, created: str = "") -> Response:
     """Returns the answer to a write. `created` is the path of what it creates, if anything."""
-    status, headers = HTTPStatus.OK, {}
+    status = HTTPStatus.OK
+    headers = {}
     if written.approval:
-        status, created = HTTPStatus.ACCEPTED, f"/approvals/{written.approval}"
+        status = HTTPStatus.ACCEPTED
+        created = f"/approvals/{written.approval}"
     elif created and written.receipt:
         status = HTTPStatus.CREATED
     if status is not HTTPStatus.OK:
@@ -169,7 +177,8 @@ def failure(write: Write, error: LedgerError) -> Response:
     Raises:
         LedgerError: the caller's own login has ended.
     """
-    status, headers = status_of(error), retry_header(error)
+    status = status_of(error)
+    headers = retry_header(error)
     body: dict[str, Any] = body_of(error)
     body["next_step"] = _NEXT_STEPS.get(error.code, body["next_step"])
     if isinstance(error, OutcomeUnknown):

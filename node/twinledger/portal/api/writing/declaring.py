@@ -148,13 +148,15 @@ def write_route(
 async def _receive(
     write: Write, handle: Handler, body: Any, media_types: Sequence[str]
 ) -> Response:
-    request, is_file = write.request, body is bytes
+    request = write.request
+    is_file = body is bytes
     given = write.media_type = media_type_of(request)
     if given in _OF_FORMS if is_file else body and given not in media_types:
         wanted = "the file's own type, and its body the file" if is_file else media_types[0]
         error = LedgerError(Code.BAD_REQUEST, f"its Content-Type must be {wanted}")
         return JSONResponse(body_of(error), HTTPStatus.UNSUPPORTED_MEDIA_TYPE)
-    mirror, identity = mirror_of(request), write.actor.identity
+    mirror = mirror_of(request)
+    identity = write.actor.identity
     with await mirror.submissions.take(identity) if is_file else nullcontext():
         content = bytearray()
         async for part in request.stream():  # the guard limits a file

@@ -112,7 +112,9 @@ class Write:
     @property
     def consent(self) -> Consent:
         """The refusals that the caller overrides."""
-        return Consent(*(self._choice(it, "false", "true") == "true" for it in Consent._fields))
+        return Consent(
+            *(self._choice(field, "false", "true") == "true" for field in Consent._fields)
+        )
 
     @cached_property
     def waits_for_mirror(self) -> bool:
@@ -135,7 +137,7 @@ class Write:
     def subjects(self, name: str) -> list[str] | None:
         """Returns a parameter of `LISTS`; None if it is absent."""
         texts = self.request.query_params.getlist(name)
-        return [each for text in texts for each in text.split(",")] or None
+        return [part for text in texts for part in text.split(",")] or None
 
     async def read_if_match(self, mirror: Mirror) -> None:
         """Sets `expected_version`. It stays None for `*`: no write finds a twin that is absent.
@@ -152,14 +154,14 @@ class Write:
         tags = entity_tags(text)
         if not tags:
             refuse(IF_MATCH, 'expected * or versions in double quotes, such as "7"')
-        versions = {int(each) for each in tags if _VERSION.fullmatch(each)}
+        versions = {int(tag) for tag in tags if _VERSION.fullmatch(tag)}
         if not versions:
             raise LedgerError(Code.VERSION_MISMATCH, f"{excerpt(tags[0])} is no version of a twin")
         self.expected_version = max(versions)
         if len(versions) > 1:
             with suppress_codes(Code.TWIN_NOT_FOUND):  # the write itself says that, if it is true
                 twin = await mirror.ask(self.actor.identity, View.twin, self.twin_id)
-                possible = (each for each in versions if each >= twin.version)
+                possible = (version for version in versions if version >= twin.version)
                 self.expected_version = min(possible, default=max(versions))
 
     @property

@@ -44,10 +44,8 @@ async def _change(write: Write, action: Action) -> Response:
 )
 async def create_twin(write: Write, body: bodies.NewTwin) -> Response:
     """Creates a twin that your member owns. Add private values by a patch with `readers`."""
-    twin_id, values = (
-        escape_twin_id(body.id),
-        await write.built(patch_of, body.reported, body.desired),
-    )
+    twin_id = escape_twin_id(body.id)
+    values = await write.built(patch_of, body.reported, body.desired)
     action = patches.create(twin_id, body.model, values, observed_at=write.observed_at)
     return answer(await run(write, action, twin_id), f"/twins/{twin_id}")
 
@@ -231,7 +229,8 @@ async def hand_twin_over(write: Write, body: bodies.NewCustodian) -> Response:
     After a report the owner can do so in the custodian's place. To itself, that takes effect at
     once.
     """
-    time_us, link = time_us_of("time", body.time, body.time_us), body.relationship
+    time_us = time_us_of("time", body.time, body.time_us)
+    link = body.relationship
     terms = time_us, body.note, body.with_parts, escape_relationship(link)
     request = HandOverRequest(write.twin_id, body.receiver, *terms)
     photo = body.photo and escape_path(body.photo)

@@ -30,10 +30,11 @@ def hand_over(identity: IdentityName, request: HandOverRequest, photo: str = "")
 
 
 async def _version(ledger: Ledger, twin_id: str, name: str) -> int:
-    twin, path = await PlainReads(session_of(ledger)).twin(twin_id, None), f"{FILE}/{name}"
-    for each in twin.contents:
-        if each.path == path and not each.erased:
-            return each.number
+    twin = await PlainReads(session_of(ledger)).twin(twin_id, None)
+    path = f"{FILE}/{name}"
+    for content in twin.contents:
+        if content.path == path and not content.erased:
+            return content.number
     raise LedgerError(Code.CONTENT_NOT_FOUND, f"{path} of {twin_id}")
 
 

@@ -99,7 +99,7 @@ def paths_of(patch: Patch) -> Iterator[tuple[str, PropertyValue]]:
 
 def dependent(patch: Patch) -> Iterator[tuple[str, PropertyValue]]:
     """Yields the nulls and objects at any depth, whose effect depends on what the twin has."""
-    return (it for it in paths_of(patch) if it[1] is None or isinstance(it[1], dict))
+    return (path for path in paths_of(patch) if path[1] is None or isinstance(path[1], dict))
 
 
 @dataclass(slots=True, kw_only=True)
@@ -178,7 +178,8 @@ class Merge:
 
     def _add_fields(self, path: str, patch: Patch, fields: list[str], depth: int) -> None:
         members = {f"{path}/{escape_segment(name)}": value for name, value in patch.items()}
-        deletions, values = len(self.deletions), len(self.values)
+        deletions = len(self.deletions)
+        values = len(self.values)
         self._add_all(members, fields, depth + 1)
         is_emptied = len(self.values) == values and len(self.deletions) - deletions == len(fields)
         if is_emptied and path not in self.components and path not in self.unreadable:

@@ -186,7 +186,7 @@ class MergePatch:
         merge = Merge(private=known, unreadable=parts)
         if twin:
             me = _me(ledger)
-            visible = {each.path: each.erased for each in twin.contents}
+            visible = {content.path: content.erased for content in twin.contents}
             hidden = {path: erased for path, erased in known.items() if path not in visible}
             still_private = private_paths_of(twin, me.partition("/")[0])
             merge = replace(
@@ -222,7 +222,8 @@ def _me(ledger: Ledger) -> str:
 async def _empty_merge(ledger: Ledger, model_name: str, patch: Patch) -> Merge:
     """Returns a merge that knows in which forms a twin of a model can store the patch's objects."""
     has_objects = any(isinstance(value, dict) for value in patch.values())
-    planner, model = planner_of(ledger), None
+    planner = planner_of(ledger)
+    model = None
     if has_objects:
         model = await planner.models.get(await planner.resolver.of_new_twin(model_name))
     tops = {path.partition("/")[0] for path in model.parts if "/" in path} if model else set()

@@ -57,10 +57,13 @@ def update(
 
     async def build(ledger: Ledger, is_draft: bool) -> list[Operation]:
         paths = await ledger.content.private_paths(twin_id) if readers is None else []
-        public, private = list[Change](), list[Change]()
-        for each in changes:
-            is_private = readers is not None or any(overlap(path_of(each), it) for it in paths)
-            (private if is_private else public).append(each)
+        public = list[Change]()
+        private = list[Change]()
+        for change in changes:
+            is_private = readers is not None or any(
+                overlap(path_of(change), path) for path in paths
+            )
+            (private if is_private else public).append(change)
         steps: list[Operation] = []
         if public or not private:
             steps.append(plain(public, expected_version=expected_version))
@@ -85,7 +88,11 @@ def mark_of(
 ) -> frozenset[object]:
     """Returns what a twin has at, above and below a key. Samples and other keys do not count."""
     values = [(path, encode(each)) for path, each in public.items() if overlap(path, key)]
-    private = [(it.path, it.number, it.erased) for it in contents if overlap(it.path, key)]
+    private = [
+        (content.path, content.number, content.erased)
+        for content in contents
+        if overlap(content.path, key)
+    ]
     return frozenset([*values, *private])
 
 
@@ -134,12 +141,12 @@ def _checking(action: Action, twin_id: str, check: Callable[[Twin], None]) -> Ac
 
 def _by_section(changes: Sequence[Change]) -> dict[str, dict[str, Value]]:
     sections: dict[str, dict[str, Value]] = {"reported": {}, "desired": {}}
-    for each in changes:
-        if not each.HasField("set"):
-            detail = f"{path_of(each)} can only be set; erasing it needs the command line"
+    for change in changes:
+        if not change.HasField("set"):
+            detail = f"{path_of(change)} can only be set; erasing it needs the command line"
             raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
-        section, _, path = path_of(each).partition("/")
-        sections[section][path] = from_message(each.set)
+        section, _, path = path_of(change).partition("/")
+        sections[section][path] = from_message(change.set)
     return sections
 
 
@@ -190,9 +197,12 @@ def record(
     async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
         if write := await private(ledger):
             outlook = await write.check(given[write.terms.name], dry_run=True)
-            lists = (audience(it.standing_readers, it.keep_days) for it in outlook.bindings)
-            texts = (f"Private, for {each}." for each in dict.fromkeys(lists))
-            warn(Finding(Code.SERIES_IS_PRIVATE, it, Weight.NOTE, twin=twin_id) for it in texts)
+            lists = (
+                audience(binding.standing_readers, binding.keep_days)
+                for binding in outlook.bindings
+            )
+            texts = (f"Private, for {group}." for group in dict.fromkeys(lists))
+            warn(Finding(Code.SERIES_IS_PRIVATE, text, Weight.NOTE, twin=twin_id) for text in texts)
             return outlook.operations
         return [await public(ledger)]
 
@@ -219,7 +229,8 @@ def correct(
     wanted = [Wanted.of(time, old, value, withdrawn=withdrawn)]
 
     def corrector(ledger: Ledger) -> SeriesCorrector:
-        writer, names = writer_of(ledger), (escape_twin_id(twin_id), escape_path(series))
+        writer = writer_of(ledger)
+        names = (escape_twin_id(twin_id), escape_path(series))
         return SeriesCorrector(writer.session, writer, writer.reads, *names, reason)
 
     async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
@@ -290,7 +301,9 @@ def attach_all(
 
     async def build(ledger: Ledger, is_draft: bool) -> list[Operation]:
         stage = partial(ledger.content.stage_file, twin_id, readers=readers, dry_run=is_draft)
-        puts = [await stage(it.content, name=it.name, media_type=it.media_type) for it in files]
+        puts = [
+            await stage(file.content, name=file.name, media_type=file.media_type) for file in files
+        ]
         return [*puts, *then]
 
     return Action(build)

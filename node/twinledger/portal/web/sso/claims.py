@@ -54,7 +54,7 @@ def person_of(
         LedgerError: SSO_NOT_MAPPED.
     """
     claim = configuration.name_claim
-    name = _first(_claim(each, claim) for each in sources)
+    name = _first(_claim(source, claim) for source in sources)
     if not (isinstance(name, str) and 0 < len(name) <= NAME_LENGTH_MAX and name.isprintable()):
         logger.info("somebody came without a usable %a, %s", claim, _claim_names(sources))
         raise LedgerError(Code.SSO_NOT_MAPPED, f"the provider sent no usable claim {claim!a}")
@@ -72,7 +72,9 @@ def person_of(
         and not company
         and name.rpartition("@")[2].lower() not in _GOOGLES_OWN_DOMAINS
     )
-    is_text = isinstance(_first(_groups_in(it, configuration.groups_claim) for it in sources), str)
+    is_text = isinstance(
+        _first(_groups_in(source, configuration.groups_claim) for source in sources), str
+    )
     return Person(name, groups or frozenset(), unknown_because, is_private, is_text)
 
 
@@ -95,7 +97,7 @@ def _is_misshapen(source: Claims, name: str) -> bool:
 
 
 def _first(values: Iterable[Any]) -> Any:
-    return next((each for each in values if each is not None), None)
+    return next((value for value in values if value is not None), None)
 
 
 def _is_true(value: object) -> bool:
@@ -105,7 +107,7 @@ def _is_true(value: object) -> bool:
 
 def _verified(address: object, sources: Sequence[Claims]) -> bool | None:
     """Returns what the provider says of exactly this address; None if it says nothing."""
-    about_it = [each for each in sources if each.get("email") == address]
+    about_it = [source for source in sources if source.get("email") == address]
     verdict = _first(each.get(claim) for each in about_it for claim in _VERIFYING_CLAIMS)
     return None if verdict is None else _is_true(verdict)
 
@@ -129,16 +131,16 @@ def _groups(
 ) -> tuple[frozenset[str] | None, str]:
     """Returns the groups, if a claim has them, and why others may be missing, if they may."""
     claim = configuration.groups_claim
-    content = _first(_groups_in(each, claim) for each in sources)
+    content = _first(_groups_in(source, claim) for source in sources)
     if content is not None:
         listed = content if isinstance(content, list) else [content]
         names = [each for each in listed if isinstance(each, str)]
         is_whole = len(names) == len(listed)
         return frozenset(names), "" if is_whole else f"the claim {claim!a} is no list of names"
     # Entra ID can send the groups under another name, such as `roles`.
-    if any(_is_withheld(each, name) for each in sources for name in (claim, "groups")):
+    if any(_is_withheld(source, name) for source in sources for name in (claim, "groups")):
         return None, "the provider withheld them, as it does for somebody in too many groups"
-    if any(_is_misshapen(each, claim) for each in sources):
+    if any(_is_misshapen(source, claim) for source in sources):
         return None, f"{claim!a} leads into a claim that is no object; see groups_claim"
     if lacks_scope:
         return None, "the scope 'groups' was not granted; see scopes, and the provider's client"
@@ -156,7 +158,8 @@ def _log_groups(
     name: str,
     groups: frozenset[str] | None,
 ) -> None:
-    claim, mapped = configuration.groups_claim, {each.group for each in configuration.mapping}
+    claim = configuration.groups_claim
+    mapped = {mapping.group for mapping in configuration.mapping}
     if groups is None:
         logger.info("%a came without groups in %a, %s", name, claim, _claim_names(sources))
     else:
@@ -165,7 +168,7 @@ def _log_groups(
 
 
 def _claim_names(sources: Sequence[Claims]) -> str:
-    return f"but with the claims {_listed(sorted({name for each in sources for name in each}))}"
+    return f"but with the claims {_listed(sorted({name for source in sources for name in source}))}"
 
 
 def _listed(names: Sequence[str]) -> str:

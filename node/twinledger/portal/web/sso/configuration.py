@@ -345,7 +345,8 @@ def not_mapped(name: str, reason: str) -> LedgerError:
 def is_safe_address(address: str, issuer: str) -> bool:
     """Returns whether an address has TLS, or is on this machine as the issuer is."""
     try:
-        parts, of_issuer = urlsplit(address), urlsplit(issuer)
+        parts = urlsplit(address)
+        of_issuer = urlsplit(issuer)
         is_local = all(is_loopback_name(address.hostname or "") for address in (parts, of_issuer))
         has_host = bool(parts.hostname) and parts.port != 0
     except ValueError:

@@ -82,7 +82,7 @@ class Flow:
     def _secrets(self, configuration: Configuration, ticket: str) -> Secrets:
         """Includes the issuer, so that no code goes to a provider that has replaced its own."""
         texts = (ascii((use, configuration.issuer, ticket)) for use in Secrets._fields)
-        return Secrets(*(hmac.digest(self._key, each.encode(), "sha256").hex() for each in texts))
+        return Secrets(*(hmac.digest(self._key, text.encode(), "sha256").hex() for text in texts))
 
     @contextmanager
     def _throttled(self, address: str) -> Iterator[None]:

@@ -161,7 +161,8 @@ def _lacks_groups_scope(
     An answer without `scope` grants what was asked for (RFC 6749, 5.1). Keycloak's answer can omit
     a scope that it has granted, and it refuses a login whose scope it would not grant.
     """
-    asked, login_page = _scope(configuration, metadata), metadata["authorization_endpoint"]
+    asked = _scope(configuration, metadata)
+    login_page = metadata["authorization_endpoint"]
     is_needed = "groups" in asked.split() or (
         login_page.endswith(_OKTAS_LOGIN_PATH) and configuration.groups_claim == "groups"
     )

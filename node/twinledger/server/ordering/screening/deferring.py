@@ -54,14 +54,17 @@ class Deferring:
 
     def take(self, limits: tuple[int, int, int], executed: int, proposed: int) -> list[Pending]:
         """Takes the next block from the pool, within the limits of `Pool.take`."""
-        due, self._due = self.pool.take_these(self._due), []
+        due = self.pool.take_these(self._due)
+        self._due = []
         taken = due or self.pool.take(*limits)
         if not self._noted:
             return taken
         # The last block that was taken may not have been proposed.
         heights = ((twin_id, min(at, proposed)) for twin_id, at in self._turning.items())
         self._turning = {twin_id: at for twin_id, at in heights if at > executed}
-        block, deferred, accounts = [], [], set[Account]()
+        block = []
+        deferred = []
+        accounts = set[Account]()
         for pending in taken:
             sampled, turned = self._noted.get(pending.id, _NOTHING)
             is_behind = sampled and not self._turning.keys().isdisjoint((*sampled, ANY_TWIN))
@@ -78,7 +81,8 @@ class Deferring:
 
     def _samples_first(self, deferred: Sequence[Pending]) -> list[Pending]:
         """Returns each account's transactions up to one that may turn a twin, which comes last."""
-        plain, turning = [], dict[Account, Pending]()
+        plain = []
+        turning = dict[Account, Pending]()
         for pending in deferred:
             if self._noted.get(pending.id, _NOTHING).turned:
                 turning.setdefault(pending.account, pending)

@@ -55,7 +55,9 @@ class KnownPublic:
     def update(self, more: KnownPublic) -> None:
         """Adds what was learnt from the present state. If that is too much, it forgets the rest."""
         if self._added + more._added > _REMEMBERED_MAX:
-            self.twins, self.paths, self._added = set(), {}, 0
+            self.twins = set()
+            self.paths = {}
+            self._added = 0
         self._added += more._added
         self.twins |= more.twins
         for twin_id, paths in more.paths.items():

@@ -170,7 +170,8 @@ class Screening:
         binds = self.replica.unexecuted_binds.text
         if binds and MODEL_TAG in binds:
             binds = None
-        doubtful, others = list[Prepared](), list[Prepared]()
+        doubtful = list[Prepared]()
+        others = list[Prepared]()
         for item in prepared:
             is_doubtful = item.transaction and self._series.is_doubtful(item.transaction, binds)
             (doubtful if is_doubtful else others).append(item)
@@ -276,7 +277,8 @@ class Screening:
     async def _suspects(
         self, prepared: Sequence[Prepared], puts: bytes | None, awaited: Awaited, party: Hashable
     ) -> list[Prepared]:
-        blocks, learnt = self.progress.blocks, KnownPublic()
+        blocks = self.progress.blocks
+        learnt = KnownPublic()
 
         def suspects_in(chain: ChainReader) -> list[Prepared]:
             return [
@@ -365,10 +367,14 @@ class Screening:
 
     def _judge(self, suspects: Sequence[Prepared], awaited: Awaited, now_us: int) -> Refusals:
         """Executes each that is still suspect as the only one of the next block, in a thread."""
-        refusals, judged, until_s = Refusals(), 0, time.thread_time() + _JUDGING_S
+        refusals = Refusals()
+        judged = 0
+        until_s = time.thread_time() + _JUDGING_S
         with self.chain.snapshot() as state:
-            height, agreed = state.applied_height or 0, load_consortium(state)
-            time_us, learnt = max(now_us, state.header(height).time_us), KnownPublic()
+            height = state.applied_height or 0
+            agreed = load_consortium(state)
+            time_us = max(now_us, state.header(height).time_us)
+            learnt = KnownPublic()
             for prepared in suspects:
                 transaction = _transaction(prepared)
                 is_suspect = self._is_suspect(self.chain, prepared, b"", awaited, learnt)
@@ -378,7 +384,8 @@ class Screening:
                     detail = "too many transactions with values that may be private came at once"
                     refusals[transaction.id] = LedgerError(Code.OVERLOADED, detail, _RETRY_AFTER_US)
                     continue
-                judged, chain_id = judged + 1, self.preparation.chain_id
+                judged = judged + 1
+                chain_id = self.preparation.chain_id
                 judge = BlockJudge(OwnState(state), height + 1, time_us, chain_id, agreed)
                 judge.execute(prepared)
                 if refusal := self._verdict(state, transaction, judge, awaited):

@@ -113,7 +113,8 @@ class SeriesScreen:
         """
         if not self._turning or transaction.id in self.pool:
             return False
-        author, twin_ids = transaction.authors[0].identity, _twins(transaction, SAMPLE_CARRIERS)
+        author = transaction.authors[0].identity
+        twin_ids = _twins(transaction, SAMPLE_CARRIERS)
         return bool(twin_ids) and any(
             other == author and transaction_id in self.pool
             for twin_id in (*twin_ids, ANY_TWIN)

@@ -46,7 +46,8 @@ def judged(
     keys = [slot | hour for slot in sorted(slots) for hour in hours]
     file = files.open(*address, entry)
     items = file.excerpt(keys, lambda _: True) if file else [CUT + entry.root]
-    excerpt, state = Excerpt(entry.root, items), files.visibility.state
+    excerpt = Excerpt(entry.root, items)
+    state = files.visibility.state
     leaves, omissions = judge.leaves(state, address[1], entry, excerpt.leaves.values())
     code = Code.BAD_SEGMENT if files.is_original(*address, entry) else Code.CONTENT_UNAVAILABLE
     omissions += [Omission.of_node(entry, code, cut) for cut in excerpt.hiding(keys)]
@@ -96,9 +97,11 @@ def may_concern(
 def read_excerpt(request: pb.ReadExcerptRequest, files: ReadableFiles) -> pb.ReadExcerptResponse:
     """Returns the next twins' part of a segment. Raises BAD_REQUEST or SERIES_IS_PRIVATE."""
     state, segment = files.visibility.state, request.segment
-    address, response = (segment.collection, segment.day), pb.ReadExcerptResponse()
+    address = (segment.collection, segment.day)
+    response = pb.ReadExcerptResponse()
     watcher = Watcher(frozenset(request.twin_ids), request.prefix)
-    collection, record = find_collection(state, segment.collection), find_day(state, *address)
+    collection = find_collection(state, segment.collection)
+    record = find_day(state, *address)
     if len(request.twin_ids) > WATCHED_MAX:
         raise LedgerError(Code.BAD_REQUEST, f"at most {WATCHED_MAX} twins; use a prefix")
     if not (collection and record and may_concern(files.visibility, watcher, segment)):
@@ -134,7 +137,8 @@ def _entry(entries: Iterable[SegmentEntry], request: pb.ReadExcerptRequest) -> S
     def position(entry: SegmentEntry) -> tuple[int, int]:
         return entry.origin.height, entry.origin.index
 
-    wanted, segment = (request.height, request.index), request.segment
+    wanted = (request.height, request.index)
+    segment = request.segment
     alike = takewhile(
         lambda candidate: position(candidate) == wanted,
         dropwhile(lambda candidate: position(candidate) > wanted, entries),
@@ -153,7 +157,9 @@ def _slots(
     response: pb.ReadExcerptResponse,
 ) -> dict[int, tuple[str, str]]:
     """Returns the next readable slots with their names, and sets where the next answer begins."""
-    state, slots, spent = files.visibility.state, {}, 0
+    state = files.visibility.state
+    slots = {}
+    spent = 0
     (first, last), numbers = key_range(request.segment.root), _twins_in(request.segment.root)
     numbers = range(max(numbers.start, request.first_twin), numbers.stop)
     named = _named(state, watcher)
@@ -162,7 +168,8 @@ def _slots(
         if spent >= SLOTS_A_CALL:
             response.next_twin = number
             break
-        twin_id, spent = bindings.find_numbered_twin(state, number), spent + 1
+        twin_id = bindings.find_numbered_twin(state, number)
+        spent = spent + 1
         if twin_id is None or not watcher.wants(twin_id):
             continue
         for series in bindings.private_series_of(state, twin_id):

@@ -39,7 +39,8 @@ class RuledOut:
     """For some slots and a day, bit n is set if segment n is ruled out. Bit 0 is the seal."""
 
     def __init__(self) -> None:
-        self._lock, self._bits = Lock(), OrderedDict[int, int]()
+        self._lock = Lock()
+        self._bits = OrderedDict[int, int]()
 
     def add(self, key: int, bits: int = 0) -> int:
         """Sets more bits, and returns them all."""
@@ -63,8 +64,11 @@ class LatestSearch:
     """One call's search."""
 
     def __init__(self, twin: str, ruled_out: RuledOut, files: ReadableFiles) -> None:
-        self._files, self._ruled_out, self._state = files, ruled_out, files.visibility.state
-        self._response, self._pages = pb.FindLatestResponse(), 0
+        self._files = files
+        self._ruled_out = ruled_out
+        self._state = files.visibility.state
+        self._response = pb.FindLatestResponse()
+        self._pages = 0
         self._slots: dict[int, tuple[pb.LatestOfSeries, SeriesBinding]] = {}
         self._best = defaultdict[str, _Best](_Best)
         self._entries: dict[str, tuple[str, int, SegmentEntry]] = {}
@@ -82,7 +86,8 @@ class LatestSearch:
 
     def run(self) -> pb.FindLatestResponse:
         """Returns the answer, or raises OVERLOADED if the search must go on in another call."""
-        slots, days = defaultdict[str, list[int]](list), defaultdict[int, list[str]](list)
+        slots = defaultdict[str, list[int]](list)
+        days = defaultdict[int, list[str]](list)
         for slot, (_, binding) in self._slots.items():
             slots[binding.collection].append(slot)
         for name in slots:
@@ -106,9 +111,11 @@ class LatestSearch:
     def _search_day(self, name: str, day: int, slots: list[int]) -> None:
         record = find_day(self._state, name, day)
         seal = self._files.seal(name, day, record) if record else None
-        count, sealed = record.segments if record else 0, seal.segments if seal else 0
+        count = record.segments if record else 0
+        sealed = seal.segments if seal else 0
         key = hash((name, day, seal and seal.number, *slots, *self._slots))
-        bits, own = self._ruled_out.add(key), [self._slots[slot][0].series for slot in slots]
+        bits = self._ruled_out.add(key)
+        own = [self._slots[slot][0].series for slot in slots]
         keys = [slot | hour for slot in slots for hour in range(HOURS)]
         least_us = -1
         for entry in self._files.newest_first(name, day, sealed, count):
@@ -136,12 +143,14 @@ class LatestSearch:
 
     def _search_segment(self, name: str, day: int, entry: SegmentEntry, slots: list[int]) -> bool:
         """Returns whether a segment matters."""
-        file, wanted = self._files.open(name, day, entry), set(slots)
+        file = self._files.open(name, day, entry)
+        wanted = set(slots)
         hours = [hour for hour in range(HOURS) if entry.hours >> hour & 1]
         keys = [slot | hour for slot in slots for hour in hours]
         is_original = self._files.is_original(name, day, entry)
         code = Code.BAD_SEGMENT if is_original else Code.CONTENT_UNAVAILABLE
-        leaves, omissions = list[Leaf](), list[Omission]()
+        leaves = list[Leaf]()
+        omissions = list[Omission]()
         for node, page in file.pages(keys) if file else [(entry.root, None)]:
             omissions += [] if page else [Omission.of_node(entry, code, node)]
             leaves += [leaf for leaf in page.leaves if slot_of(leaf.key) in wanted] if page else []
@@ -176,7 +185,9 @@ class LatestSearch:
 
     def _search_seal(self, name: str, day: int, seal: Seal, keys: list[int]) -> bool:
         """Returns whether a seal matters."""
-        file, wanted, present = self._files.open(name, day, seal), set(keys), list[int]()
+        file = self._files.open(name, day, seal)
+        wanted = set(keys)
+        present = list[int]()
         for node, page in file.pages(keys) if file else [(seal.root, None)]:
             first, last = key_range(node)
             if page:
@@ -189,11 +200,13 @@ class LatestSearch:
     def _leave_to_claim(self, keys: Iterable[int], day: int) -> None:
         """Notes hours whose samples no single segment shows."""
         for key in keys:
-            answer, hour = self._slots[slot_of(key)][0], day * HOURS + (key & PART_MASK)
+            answer = self._slots[slot_of(key)][0]
+            hour = day * HOURS + (key & PART_MASK)
             answer.before_us = max(answer.before_us, (hour + 1) * HOUR_US)
 
     def _add_excerpts(self) -> None:
-        by_segment, size = defaultdict[tuple[str, int, SegmentEntry], list[int]](list), 0
+        by_segment = defaultdict[tuple[str, int, SegmentEntry], list[int]](list)
+        size = 0
         for answer in self._response.series:
             if (best := self._best[answer.series]).time_us >= answer.before_us:
                 by_segment[self._entries[answer.series]].append(best.key)

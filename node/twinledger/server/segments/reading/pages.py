@@ -77,7 +77,8 @@ class _Piece(ReadableFiles):
 
 def series_page(permitted: PermittedClaims, files: ReadableFiles, request: Any) -> pb.ProveResponse:
     """Returns the claim of the first page of a period, or of a piece of that page."""
-    asked, state = pb.SeriesClaim(), files.visibility.state
+    asked = pb.SeriesClaim()
+    state = files.visibility.state
     asked.CopyFrom(request.series)
     scope = Scope(asked.from_us, asked.to_us, asked.detail)
     scope.check()
@@ -109,7 +110,8 @@ def series_page(permitted: PermittedClaims, files: ReadableFiles, request: Any) 
 def _claim(
     permitted: PermittedClaims, files: ReadableFiles, asked: pb.SeriesClaim, several: list[str]
 ) -> SeriesClaim:
-    twin_id, series = names.twin_id(asked.twin_id), several or [asked.series]
+    twin_id = names.twin_id(asked.twin_id)
+    series = several or [asked.series]
     height = asked.height if asked.HasField("height") else None
     keys = [bindings.private_leaf_key(name).encode() for name in series]
     for key in keys:
@@ -119,10 +121,8 @@ def _claim(
     if asked.to_us - asked.from_us == HOUR_US:
         draft.bytes_max = _HOUR_BYTES_MAX
     if not several:
-        period, hidden = (
-            Scope(asked.from_us, asked.to_us, asked.detail),
-            set(asked.without_bindings),
-        )
+        period = Scope(asked.from_us, asked.to_us, asked.detail)
+        hidden = set(asked.without_bindings)
         return draft.claim(period, hidden, with_public=not asked.without_public)
     (twin,) = parts_claim(builder, {twin_id: keys}, height).twins
     scope = _SeveralScope(asked.from_us, asked.to_us, "samples")
@@ -143,7 +143,8 @@ class _SeveralScope(Scope):
 
 def _page_end(files: ReadableFiles, spans: list[Span]) -> int | None:
     """Returns the beginning of the first hour that does not fit, if there is one."""
-    ids, spent = {span.binding.collection for span in spans}, 0
+    ids = {span.binding.collection for span in spans}
+    spent = 0
     collections = filter(
         None, (find_collection(files.visibility.state, collection_id) for collection_id in ids)
     )

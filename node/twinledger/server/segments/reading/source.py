@@ -78,7 +78,8 @@ class ReadableFiles:
             part := self.entries(collection, day, max(after, last - size), last)
         ):
             yield from reversed(part)
-            last, size = last - size, 4 * size
+            last = last - size
+            size = 4 * size
 
     def seal(self, collection: str, day: int, record: Day) -> Seal | None:
         """Returns the seal that this node answers from, if a record of some height has it."""
@@ -132,7 +133,8 @@ class SeriesReads:
     ) -> Result:
         """Runs a read. If it lacks a file, it runs again after an attempt to fetch that."""
         await self.segments.held.holdings.notifier.reached(min_height)
-        held, lacking = self.segments.held, set[tuple[str, int]]()
+        held = self.segments.held
+        lacking = set[tuple[str, int]]()
 
         def on_state() -> Result:
             with held.holdings.chain.snapshot() as state:

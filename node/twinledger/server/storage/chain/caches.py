@@ -68,7 +68,9 @@ class ParentState:
     def _count(self, added_bytes: int) -> None:
         self._young_bytes += added_bytes
         if self._young_bytes > self._generation_bytes:
-            self._old, self._young, self._young_bytes = self._young, {}, 0
+            self._old = self._young
+            self._young = {}
+            self._young_bytes = 0
 
 
 class NewestState:

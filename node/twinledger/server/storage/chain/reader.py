@@ -253,10 +253,8 @@ class ChainReader:
     def updates(self, twin_id: str, after_version: int, limit: int) -> tuple[UpdateLocation, ...]:
         """Returns the locations of at most `limit` updates after a version, ascending."""
         # Not the key of the next version: the greatest number has no successor.
-        start, stop = (
-            update_key(twin_id, after_version) + b"\0",
-            after_prefix(updates_prefix(twin_id)),
-        )
+        start = update_key(twin_id, after_version) + b"\0"
+        stop = after_prefix(updates_prefix(twin_id))
         records = islice(self._view.scan(start, stop), limit)
         return tuple([decode_update(key, record) for key, record in records])
 

@@ -71,7 +71,8 @@ def _location(key: bytes, value: bytes) -> Named:
 
 
 def _update(key: bytes, value: bytes) -> Named:
-    twin, version = key[:-9], _number(key[-8:])
+    twin = key[:-9]
+    version = _number(key[-8:])
     return Named(f"location of update {version} of twin '{_text(twin)}'", _number(value))
 
 
@@ -87,7 +88,8 @@ def _page(key: bytes, value: bytes) -> Named:
 
 
 def _history(key: bytes, _: bytes) -> Named:
-    level, number = key[0], _number(key[1:])
+    level = key[0]
+    number = _number(key[1:])
     return Named(f"history hash {number} of level {level}", ((number + 1) << level) - 1)
 
 

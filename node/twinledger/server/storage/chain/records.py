@@ -164,7 +164,8 @@ def changes_of(execution: Execution) -> list[Change]:
     listed: list[bytes] = []
     at_height = _HEIGHT.pack(height)
     for twin_id, version, index, operation_index, effect_id in execution.updates:
-        twin, number = twin_id.encode(), _HEIGHT.pack(version)
+        twin = twin_id.encode()
+        number = _HEIGHT.pack(version)
         position = _POSITION.pack(index, operation_index, effect_id or ids[index])
         changes.append((b"u" + twin + b"\0" + number, at_height + position))  # its `update_key`
         listed.append(number + position + twin)

@@ -71,7 +71,8 @@ def check_certified(
     """
     origin = origin_of(chain_id, consortium.epoch)
     certificate = check_certificate(raw, witness_set(consortium), origin)
-    head, size = certificate.checkpoint, (chain.applied_height or 0) + 1
+    head = certificate.checkpoint
+    size = (chain.applied_height or 0) + 1
     if head.size > size:
         raise LedgerError(
             Code.HEIGHT_NOT_REACHED, f"its size is {head.size}, the local size {size}"

@@ -164,7 +164,8 @@ class ChainStore(ChainReader):
         self._replaced, self._changed = open_journals(
             database.path, self._applied, kept_changes_bytes
         )
-        self._pages, self._ids = PageCache(), IdFilter(_latest_expiry_us(database), SLOTS)
+        self._pages = PageCache()
+        self._ids = IdFilter(_latest_expiry_us(database), SLOTS)
         companions = Companions(bodies, self._replaced, self._changed, self._pages, self._ids)
         super().__init__(database, companions)
         self._seeking = database.seeking()
@@ -344,7 +345,9 @@ class ChainStore(ChainReader):
             self._database.write(changes, sync=False)
         if leaf := writes.get(CONSORTIUM_KEY):
             self._consortium = height, leaf
-        self._applied, self._head, self._oldest = height, execution.header_hash, oldest
+        self._applied = height
+        self._head = execution.header_hash
+        self._oldest = oldest
         self._headers[height] = execution.header_bytes
         self._headers.pop(height - 2, None)
         self._pages.advance(execution.tree)

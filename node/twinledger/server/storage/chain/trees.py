@@ -102,7 +102,8 @@ class ChainTrees:
         return self._cache.get(key) or self._stored_page(key)
 
     def _stored_page(self, key: PageKey) -> Page:
-        newest, written = self._view.get(newest_page_key(key)), key[:HEIGHT_SIZE]
+        newest = self._view.get(newest_page_key(key))
+        written = key[:HEIGHT_SIZE]
         record: bytes | None
         if newest is not None and newest.startswith(written):
             record = newest[HEIGHT_SIZE:]

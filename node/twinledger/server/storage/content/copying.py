@@ -232,7 +232,8 @@ def _copy(source: Folders, target: Folders, name: Path) -> bool:
         if not is_current:
             _copy_file(source.content / name, target.content / name)
         return not is_current
-    key, copied_key = source.read_key(name), target.key_of(name)
+    key = source.read_key(name)
+    copied_key = target.key_of(name)
     if key is None:
         return False
     if key == target.read_key(name):
@@ -252,8 +253,9 @@ def _copy(source: Folders, target: Folders, name: Path) -> bool:
 
 def _drop_destroyed(store: Folders, backup: Folders) -> bool:
     """Destroys what the store has destroyed; returns whether there was an item among it."""
-    has_dropped, lost = False, lost_items(store, backup)
-    folders = {each.parent for each in lost}
+    has_dropped = False
+    lost = lost_items(store, backup)
+    folders = {path.parent for path in lost}
     for name in _files(backup.content):
         is_item = name.suffix == ".item"
         if paths.exists(store.content / name) or (is_item and paths.exists(store.key_of(name))):

@@ -56,7 +56,8 @@ def oldest_first(folder: Path) -> Iterator[Row]:
     """Yields the rows from the first, up to one that is torn."""
     with suppress(FileNotFoundError), (folder / _NAME).open("rb") as file:
         while 0 < (length := int.from_bytes(file.read(LENGTH_BYTES))) <= ENTRY_BYTES_MAX:
-            entry, ending = file.read(length), file.read(_END.size)
+            entry = file.read(length)
+            ending = file.read(_END.size)
             if len(ending) < _END.size:
                 return
             digest, number, again = _END.unpack(ending)

@@ -183,7 +183,7 @@ def items_in(folder: Path, keys_folder: Path) -> Iterator[ItemFiles]:
     for name in _entries(folder):
         files = ItemFiles(folder, keys_folder, name.partition(".")[0])
         in_order = (files.key, files.complete, files.partial, files.staged)
-        if next((each.name for each in in_order if paths.exists(each)), name) == name:
+        if next((path.name for path in in_order if paths.exists(path)), name) == name:
             yield files
 
 

@@ -32,7 +32,8 @@ _HEADER_PART: Final = -1
 
 def create_item(files: ItemFiles, label: Label, raw_header: bytes) -> None:
     """Durably writes a new key, and then the beginning of the item."""
-    key, beginning = os.urandom(_KEY_BYTES), label.encode()
+    key = os.urandom(_KEY_BYTES)
+    beginning = label.encode()
     header = _encrypt(AESGCM(key), files, _HEADER_PART, raw_header)
     durable.create(files.key, beginning + key, 0o600)
     durable.create(files.partial, beginning + len(header).to_bytes(LENGTH_BYTES) + header, 0o600)
@@ -221,7 +222,8 @@ class Item:
         return _encrypt(self._cipher, self._files, index, chunk)
 
     def _decrypt(self, part: int, sealed: bytes) -> bytes:
-        nonce, ciphertext = sealed[:_NONCE_BYTES], sealed[_NONCE_BYTES:]
+        nonce = sealed[:_NONCE_BYTES]
+        ciphertext = sealed[_NONCE_BYTES:]
         try:
             return self._cipher.decrypt(nonce, ciphertext, f"{self._files.name} {part}".encode())
         except (InvalidTag, ValueError) as error:  # the latter if even the nonce is cut off

@@ -93,8 +93,9 @@ class Margin:
 
     def require(self, folder: Path, size: int, *, keys: bool = False) -> None:
         """Raises CONTENT_DISK_FULL unless this many bytes fit into a folder, existing or not."""
-        existing = next(each for each in (folder, *folder.parents) if paths.exists(each))
-        disk, margin = os.statvfs(existing), self._min_free_bytes
+        existing = next(path for path in (folder, *folder.parents) if paths.exists(path))
+        disk = os.statvfs(existing)
+        margin = self._min_free_bytes
         if keys:
             margin = min(margin, disk.f_blocks * disk.f_frsize // _KEYS_MARGIN_PART)
         if self._free(existing) - size < margin:

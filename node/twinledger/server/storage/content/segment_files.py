@@ -125,7 +125,9 @@ class Copy:
             LedgerError: CONTENT_DAMAGED, also if it was replaced; CONTENT_UNAVAILABLE.
         """
         first, skipped = divmod(start, BLOCK_BYTES)
-        end, cipher, blocks = min(start + length, self.label.size), AESGCM(self.key), []
+        end = min(start + length, self.label.size)
+        cipher = AESGCM(self.key)
+        blocks = []
         with as_content_error("read a segment"), self.path.open("rb") as file:
             file.seek(first * _STORED_BYTES)
             for number in range(first, -(-end // BLOCK_BYTES)):
@@ -155,8 +157,10 @@ class Draft:
         """`require_room` is called with its length and with the new bytes, and may refuse."""
         self.path, self.size = path, 0
         self._require_room = require_room
-        self._key, self._digest = os.urandom(32), sha256()
-        self._pending, self._blocks = bytearray(), 0
+        self._key = os.urandom(32)
+        self._digest = sha256()
+        self._pending = bytearray()
+        self._blocks = 0
 
     def write(self, piece: bytes) -> None:
         """Adds bytes."""
@@ -180,12 +184,14 @@ class Draft:
             self.path.unlink()
 
     def _flush(self, *, sync: bool) -> None:
-        chunk, cipher = bytes(self._pending[:CHUNK_BYTES]), AESGCM(self._key)
+        chunk = bytes(self._pending[:CHUNK_BYTES])
+        cipher = AESGCM(self._key)
         del self._pending[:CHUNK_BYTES]
         with as_content_error("write a segment"), open(self.path, "ab", opener=_private) as file:
             self._require_room(self.size, len(chunk))
             for start in range(0, len(chunk), BLOCK_BYTES):
-                nonce, self._blocks = self._blocks.to_bytes(_NONCE_BYTES), self._blocks + 1
+                nonce = self._blocks.to_bytes(_NONCE_BYTES)
+                self._blocks = self._blocks + 1
                 file.write(cipher.encrypt(nonce, chunk[start : start + BLOCK_BYTES], None))
             if sync:
                 file.flush()

@@ -281,7 +281,8 @@ class ContentStore:
 
     def kept_statements(self, twin_id: str, path: str) -> dict[str, tuple[bytes, bytes]]:
         """Returns body and signature of each member's kept statement, except damaged ones."""
-        folder, statements = self._statements(twin_id, path), {}
+        folder = self._statements(twin_id, path)
+        statements = {}
         with as_content_error("read a statement"):
             for name in names_in(folder):
                 if record := read_record(folder / name):

@@ -159,7 +159,8 @@ class SeekingView(View):
         """Returns the value of a key, as View does."""
         if not self._budget.allows():
             return super().get(key)
-        began_ns, kind = time.thread_time_ns(), _kind_of(key)
+        began_ns = time.thread_time_ns()
+        kind = _kind_of(key)
         try:
             cursor = self._cursor(kind)
             cursor.seek(key)

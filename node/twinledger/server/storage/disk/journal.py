@@ -93,7 +93,8 @@ class JournalReader:
         """Returns the records of a block; none if it is not kept."""
         for segment in self._segments:
             if segment.first <= height < segment.stop:
-                index, number = self._index(segment), height - segment.first
+                index = self._index(segment)
+                number = height - segment.first
                 return segment.block(height, index.offset(number), index.offset(number + 1))
         return {}
 
@@ -154,7 +155,7 @@ class Journal(JournalReader):
         self._file: int | None = None
         self._failure: StorageFailure | None = None
         self._dropped = deque[tuple[weakref.ref[Segment], Path, Path]]()
-        self.size_bytes = sum(each.size_bytes for each in segments)
+        self.size_bytes = sum(segment.size_bytes for segment in segments)
         """The size of the kept blocks."""
 
     def snapshot(self, check_read: CheckRead | None = None) -> JournalReader:
@@ -251,7 +252,8 @@ class Journal(JournalReader):
         self._segments += (Segment(self._folder, following, following, index=GrowingIndex()),)
 
     def _drop_oldest(self) -> None:
-        oldest, self._segments = self._segments[0], self._segments[1:]
+        oldest = self._segments[0]
+        self._segments = self._segments[1:]
         self.size_bytes -= oldest.size_bytes
         self._indexes.pop(oldest.first, None)
         self._dropped.append((weakref.ref(oldest), oldest.index_path, oldest.path))
@@ -273,7 +275,7 @@ class Journal(JournalReader):
 def _recovered(folder: Path, following: int) -> tuple[Segment, ...]:
     """Returns the consecutive segments that end before a height, and deletes all other files."""
     files = set(folder.iterdir()) if paths.is_dir(folder) else set[Path]()
-    firsts = sorted(int(each.stem) for each in files if _is_segment(each))
+    firsts = sorted(int(path.stem) for path in files if _is_segment(path))
     firsts = [first for first in firsts if first < following]
     segments = [Segment.scan(folder, firsts.pop(), following)] if firsts else []
     if segments and segments[0].stop < following:
@@ -285,7 +287,7 @@ def _recovered(folder: Path, following: int) -> tuple[Segment, ...]:
             break
         sealed.size_bytes = sealed.path.stat().st_size
         segments.append(sealed)
-    kept = {each.path for each in segments} | {each.index_path for each in segments[1:]}
+    kept = {segment.path for segment in segments} | {segment.index_path for segment in segments[1:]}
     for file in files - kept:
         file.unlink()
     if files - kept:

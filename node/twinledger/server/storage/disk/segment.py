@@ -86,10 +86,10 @@ class Segment:
         if size != end - start:
             raise _damaged(self.path)
         return {
-            each.key: self._checked(
-                each, frame[each.offset - start : each.offset - start + each.size]
+            entry.key: self._checked(
+                entry, frame[entry.offset - start : entry.offset - start + entry.size]
             )
-            for each in entries_of(lines)
+            for entry in entries_of(lines)
         }
 
     def open_index(self) -> SealedIndex:
@@ -130,8 +130,8 @@ class Segment:
             may_be_torn = _touches_empty_sector(content, segment.size_bytes)
             try:
                 lines, size = segment._lines_at(content, segment.size_bytes, segment.stop)
-                for each in entries_of(lines) if may_be_torn else ():
-                    segment._checked(each, content[each.offset : each.offset + each.size])
+                for entry in entries_of(lines) if may_be_torn else ():
+                    segment._checked(entry, content[entry.offset : entry.offset + entry.size])
             except DataDamaged:
                 if written == len(content) and not may_be_torn:
                     raise
@@ -175,11 +175,12 @@ class Segment:
 
 def _touches_empty_sector(content: bytes, start: int) -> bool:
     """Returns whether a sector of a frame holds only zeros; of its header, if that is damaged."""
-    end, header = start + _HEADER_BYTES, content[start : start + _HEADER.size]
+    end = start + _HEADER_BYTES
+    header = content[start : start + _HEADER.size]
     if content[start + _HEADER.size : end] == _CRC.pack(crc32(header)):
         end += sum(_HEADER.unpack(header)[1:3])
     sectors = range(start - start % _SECTOR_BYTES, min(end, len(content)), _SECTOR_BYTES)
-    return any(content.startswith(_EMPTY_SECTOR, each) for each in sectors)
+    return any(content.startswith(_EMPTY_SECTOR, sector) for sector in sectors)
 
 
 @contextmanager

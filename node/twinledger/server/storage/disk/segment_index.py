@@ -110,8 +110,11 @@ class GrowingIndex:
 
     def search(self, query: Query, blocks: range) -> Iterator[Entry]:
         """Yields the entries for a query among some blocks."""
-        lines, needle, seen = self.lines, b"\n" + query.prefix, set[bytes]()
-        position, stop = self._line_ends[blocks.start], self._line_ends[blocks.stop]
+        lines = self.lines
+        needle = b"\n" + query.prefix
+        seen = set[bytes]()
+        position = self._line_ends[blocks.start]
+        stop = self._line_ends[blocks.stop]
         while (begin := lines.find(needle, position, stop)) >= 0:
             position = lines.index(b"\t", begin) + 1
             text = bytes(lines[begin + 1 : position - 1])
@@ -148,8 +151,10 @@ class SealedIndex:
 
     def search(self, query: Query, blocks: range) -> Iterator[Entry]:
         """Yields the entries for a query among some blocks."""
-        content, needle = self._content, b"\n" + query.prefix
-        earliest, stop = b"%08x" % self.offset(blocks.start), self.offset(blocks.stop)
+        content = self._content
+        needle = b"\n" + query.prefix
+        earliest = b"%08x" % self.offset(blocks.start)
+        stop = self.offset(blocks.stop)
         begin = self._line_from(needle, self._first)
         while content[begin : begin + len(needle)] == needle:
             head = content[begin : content.find(b"\t", begin) + 1]
@@ -164,7 +169,8 @@ class SealedIndex:
 
     def _line_from(self, least: bytes, start: int) -> int:
         """Returns where the first line begins that is not less than a text, from a line on."""
-        content, size = self._content, len(least)
+        content = self._content
+        size = len(least)
 
         def line_at(position: int) -> bytes:
             begin = content.rfind(b"\n", start, position + 1)

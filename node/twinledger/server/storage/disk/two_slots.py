@@ -70,7 +70,8 @@ class TwoSlots:
             StorageFailure: the disk failed or is full.
         """
         self._generation += 1
-        slot, offset = _slot(self._generation, content), self._generation % 2 * _SLOT_BYTES
+        slot = _slot(self._generation, content)
+        offset = self._generation % 2 * _SLOT_BYTES
         try:
             os.pwrite(self._file, slot, offset)
             if sync:
@@ -94,7 +95,8 @@ def _slot(generation: int, content: bytes) -> bytes:
 def _read(raw: bytes, content_bytes: int) -> tuple[int, bytes] | None:
     """Returns a slot's generation and content, or None for one that is empty or torn."""
     end = _GENERATION.size + content_bytes
-    fields, digest = raw[:end], raw[end : end + _DIGEST_BYTES]
+    fields = raw[:end]
+    digest = raw[end : end + _DIGEST_BYTES]
     if len(digest) != _DIGEST_BYTES or hashlib.sha256(fields).digest() != digest:
         return None
     return _GENERATION.unpack_from(fields)[0], fields[_GENERATION.size :]

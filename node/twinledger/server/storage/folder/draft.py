@@ -48,7 +48,8 @@ class Draft:
             LedgerError: CONFIG_INVALID, if it is a link or a mount point.
         """
         invariant(name == Path(name).name, "a draft replaces whole parts of the data folder")
-        source, copy = self.original / name, self._path / name
+        source = self.original / name
+        copy = self._path / name
         if source.is_symlink() or os.path.ismount(source):
             detail = f"a migration must replace {source}, so it cannot be a link or a mount point"
             raise LedgerError(Code.CONFIG_INVALID, detail)
@@ -62,8 +63,8 @@ class Draft:
         for name in self._edited:
             if not paths.exists(self._path / name):
                 (self._path / f"{name}{_REMOVED}").touch()
-        for each in (*self._path.rglob("*"), self._path, self.original):
-            _sync(each)
+        for path in (*self._path.rglob("*"), self._path, self.original):
+            _sync(path)
 
 
 @contextmanager

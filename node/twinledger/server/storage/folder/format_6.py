@@ -75,7 +75,7 @@ def move_short_lived_records(draft: Draft, progress: Progress) -> None:
 
 def _require_room(folder: Path) -> None:
     """Refuses to begin without room for a second chain: each restart would fill the disk again."""
-    needed = sum(each.stat().st_size for each in (folder / "chain").iterdir())
+    needed = sum(path.stat().st_size for path in (folder / "chain").iterdir())
     if (free := free_bytes(folder)) < needed:
         raise StorageFailure(
             f"Migrating {folder} needs {(needed >> 20) + 1:,} MiB of free space, and its disk has "
@@ -112,7 +112,8 @@ def _move_changed(chain: Database, folder: Path, applied: int) -> None:
     kept = chain.get(_KEPT)
     if kept is None:
         return
-    first, size_bytes = decode_height(kept[:_HEIGHT_BYTES]), decode_height(kept[_HEIGHT_BYTES:])
+    first = decode_height(kept[:_HEIGHT_BYTES])
+    size_bytes = decode_height(kept[_HEIGHT_BYTES:])
     with closing(Journal(folder, first, segment_bytes(max(size_bytes, 1 << 20)))) as journal:
         for height in range(first, applied + 1):
             journal.append(height, numbered(_parts(chain, height)))
@@ -131,7 +132,8 @@ def _move_pages(chain: Database, applied: int, progress: Progress) -> None:
     while batch := list(islice(pages, _BATCH_RECORDS)):
         changes = list[Change]()
         for key, page in batch:
-            height, path = key[1 : 1 + _HEIGHT_BYTES], key[1 + _HEIGHT_BYTES :]
+            height = key[1 : 1 + _HEIGHT_BYTES]
+            path = key[1 + _HEIGHT_BYTES :]
             changes += [(key, None), (PAGE_PREFIX + path, height + page)]
         chain.write(changes, sync=False)
         progress(decode_height(height), applied)

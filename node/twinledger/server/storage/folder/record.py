@@ -66,7 +66,8 @@ def decode_folder(content: bytes) -> FolderRecord:
             f"this program writes data folders of format {FORMAT.version}, "
             f"this one says '{lines[1]}'",
         )
-    node_id, chain_id = lines[2].removeprefix("node "), lines[3].removeprefix("chain ")
+    node_id = lines[2].removeprefix("node ")
+    chain_id = lines[3].removeprefix("chain ")
     has_protocol_3 = lines[1].endswith(_PROTOCOL_3)
     return FolderRecord(NodeId(node_id), bytes.fromhex(chain_id), int(number), has_protocol_3)
 

@@ -400,7 +400,8 @@ def read_fixed_records(database: View, genesis_hash: bytes) -> tuple[Position, L
         LedgerError: DATA_DAMAGED.
         StorageFailure: the read failed.
     """
-    anchor_record, state_record = database.get(ANCHOR_KEY), database.get(STATE_KEY)
+    anchor_record = database.get(ANCHOR_KEY)
+    state_record = database.get(STATE_KEY)
     if anchor_record is None or state_record is None:
         raise damaged("The log's anchor or its state record is missing")
     anchor = decode_position(anchor_record)

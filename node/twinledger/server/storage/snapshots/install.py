@@ -180,7 +180,8 @@ class _Installation:
 
     def _history(self, genesis_header: bytes) -> Iterator[Change]:
         """Checks that the headers form a chain from genesis to the head, and builds their tree."""
-        tree, size = _HistoryBuilder(), 0
+        tree = _HistoryBuilder()
+        size = 0
         parent = previous = b""
         for key, raw in self._database.scan(HEADERS, after_prefix(HEADERS)):
             header = _header(raw)
@@ -188,7 +189,8 @@ class _Installation:
             if key != header_key(size) or header.height != size or not follows:
                 raise snapshot_invalid(f"the header of height {size} does not follow its parent")
             self._check_consortium(header, previous)
-            parent, previous = header_hash(raw), header.consortium_hash
+            parent = header_hash(raw)
+            previous = header.consortium_hash
             yield from tree.append(size, raw)
             size += 1
         surplus = self._database.scan(consortium_key(size), after_prefix(CONSORTIUMS))
@@ -243,7 +245,8 @@ class _Installation:
     def _derive_from_state(self) -> None:
         """Checks the form of each record, and builds indexes and tallies as if all were new."""
         for part in _batches(self._chain.scan(b"")):
-            draft, entries = Overlay(self._chain), list[Change]()
+            draft = Overlay(self._chain)
+            entries = list[Change]()
             for key, raw in part:
                 kind = kind_of(key, Code.SNAPSHOT_INVALID)
                 if isinstance(kind, StateLeafKind):
@@ -269,16 +272,19 @@ class _Installation:
             if not receipts_match(receipts, self._chain.header(expected).receipts_root):
                 raise snapshot_invalid(f"the receipts of height {expected} are wrong")
             checked += 1
-            failures, fired = list[int](), set[tuple[int, int | None]]()
+            failures = list[int]()
+            fired = set[tuple[int, int | None]]()
             for index, receipt in enumerate(map(Receipt.decode, receipts)):
                 if receipt.consumed:
                     yield _location_change(receipt.transaction_id, expected, index)
                 if not receipt.committed:
                     failures.append(index)
-                failures += [index for each in receipt.events if each.kind in FAILURE_KINDS]
-                kinds = enumerate(each.kind for each in receipt.events)
+                failures += [index for event in receipt.events if event.kind in FAILURE_KINDS]
+                kinds = enumerate(event.kind for event in receipt.events)
                 fired |= {(index, at) for at, kind in kinds if kind is EventKind.RULE_FIRED}
-            reasons = ((each.index, each.failed_operation) for each in decode_refusals(refusals))
+            reasons = (
+                (refusal.index, refusal.failed_operation) for refusal in decode_refusals(refusals)
+            )
             refused = [each[0] for each in reasons if each not in fired]  # those left something out
             if refused != failures[: len(refused)]:
                 raise snapshot_invalid(
@@ -373,14 +379,16 @@ class _HistoryBuilder:
 
 def _batches[C: (Change, Pair)](changes: Iterable[C]) -> Iterator[list[C]]:
     """Yields records in batches of bounded size, whether they are many or large."""
-    batch, size = list[C](), 0
+    batch = list[C]()
+    size = 0
     for change in changes:
         key, value = change
         batch.append(change)
         size += len(key) + len(value or b"") + _RECORD_BYTES
         if size >= _BATCH_BYTES:
             yield batch
-            batch, size = [], 0
+            batch = []
+            size = 0
     if batch:
         yield batch
 

@@ -53,7 +53,8 @@ class ManifestParts:
     def finish(self, last: bytes) -> bytes:
         """Adds the last part, and returns the manifest."""
         self.add(last)
-        whole, self._received = bytes(self._received), bytearray()
+        whole = bytes(self._received)
+        self._received = bytearray()
         return whole
 
 

@@ -38,9 +38,9 @@ def decode_certificates(raw: bytes) -> tuple[bytes, ...]:
     """
     try:
         items = decode(raw)
-        if isinstance(items, list) and all(isinstance(each, bytes) for each in items):
-            notes = tuple(bytes(each) for each in items if isinstance(each, bytes))
-            sizes = [size_of(each) for each in notes]
+        if isinstance(items, list) and all(isinstance(item, bytes) for item in items):
+            notes = tuple(bytes(item) for item in items if isinstance(item, bytes))
+            sizes = [size_of(note) for note in notes]
             if sizes == sorted(set(sizes)):
                 return notes
     except LedgerError as error:
@@ -89,7 +89,11 @@ def complete_book(
         StorageFailure: the disk failed or is full.
     """
     recorded = {height for height, _ in book.members()}
-    offered = {size: each for each in certificates if book.change(size := size_of(each)) is None}
+    offered = {
+        size: certificate
+        for certificate in certificates
+        if book.change(size := size_of(certificate)) is None
+    }
     height = chain.applied_height or 0
     if (
         not offered

@@ -111,7 +111,8 @@ def swap_chain(folder: Path) -> None:
     Raises:
         StorageFailure: the disk failed or is full.
     """
-    fresh, chain = folder / _NEW, folder / "chain"
+    fresh = folder / _NEW
+    chain = folder / "chain"
     if not paths.exists(fresh):
         return
     with as_storage_failure("put the new chain in its place"):

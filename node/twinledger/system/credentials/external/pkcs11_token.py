@@ -105,7 +105,8 @@ def open_key(
     Raises:
         LedgerError: KEY_UNAVAILABLE, KEY_UNSUITABLE, PIN_REFUSED; CONFIG_INVALID for the library.
     """
-    module, pin = uri.trusted_module(), partial(_pin, ask_pin)
+    module = uri.trusted_module()
+    pin = partial(_pin, ask_pin)
     with _lock:
         token = _find_token(uri, module)
         login = _logins.get(name := (module, token.serial, token.label))
@@ -142,13 +143,13 @@ def _require_spare_try(token: pkcs11.Token) -> None:
 def _find_token(uri: Pkcs11Uri, module: Path) -> pkcs11.Token:
     try:
         tokens = [
-            each
-            for each in pkcs11.lib(str(module)).get_tokens()
-            if each.flags & TokenFlag.TOKEN_INITIALIZED
+            token
+            for token in pkcs11.lib(str(module)).get_tokens()
+            if token.flags & TokenFlag.TOKEN_INITIALIZED
         ]
     except pkcs11.PKCS11Error as error:
         raise _failed(error) from error
-    matching = [each for each in tokens if _matches(uri, each)]
+    matching = [token for token in tokens if _matches(uri, token)]
     if len(matching) == 1:
         return matching[0]
     labels = ", ".join(repr(each.label) for each in matching or tokens) or "none"

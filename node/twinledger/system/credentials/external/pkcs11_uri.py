@@ -65,7 +65,8 @@ class Pkcs11Uri:
 
     def trusted_module(self) -> Path:
         """Returns the library's real path, or raises CONFIG_INVALID if it may not be loaded."""
-        module, allowed = Path(os.path.realpath(self.module)), os.environ.get(MODULE_VARIABLE)
+        module = Path(os.path.realpath(self.module))
+        allowed = os.environ.get(MODULE_VARIABLE)
         is_allowed = allowed and os.path.realpath(allowed) == str(module)
         if not is_allowed and not _SYSTEM_FOLDERS.match(str(module)):
             raise _unloadable(

@@ -47,7 +47,8 @@ class _Reader:
         return self._take(self.number())
 
     def _take(self, size: int) -> bytes:
-        start, self._offset = self._offset, self._offset + size
+        start = self._offset
+        self._offset = self._offset + size
         if self._offset > len(self._message):
             raise ValueError("it ends too early")
         return self._message[start : self._offset]
@@ -146,7 +147,7 @@ def _held_keys() -> list[_SshKey]:
 
 def _require_held(key: _SshKey) -> None:
     held = _held_keys()
-    if all(each.blob != key.blob for each in held):
+    if all(ssh_key.blob != key.blob for ssh_key in held):
         raise _absent(f"the key {key.fingerprint}", held)
 
 

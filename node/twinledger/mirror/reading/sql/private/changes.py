@@ -39,7 +39,9 @@ def corrected(view: View, period: Period) -> list[Bound]:
     table = view.lake.corrections(None, *in_calendar(period), height=view.height)
     query = f"SELECT DISTINCT target_slot FROM {table} WHERE target_slot IS NOT NULL"
     slots = {each for (each,) in view.lake.rows(query)}
-    return [it for it in bindings.of_slots(view, slots) if slots.intersection(slots_of([it]))]
+    return [
+        bound for bound in bindings.of_slots(view, slots) if slots.intersection(slots_of([bound]))
+    ]
 
 
 def newest(
@@ -54,7 +56,8 @@ def newest(
     """Returns the newest corrections beyond a position of `corrections.page`, each with its own."""
     if not (slots := slots_of(series)):
         return []
-    by_number, result = {each.number: each for each in series}, []
+    by_number = {bound.number: bound for bound in series}
+    result = []
     ends = in_calendar(period)
     table = view.lake.corrections(slots, *ends, after_height=after_height, height=view.height)
     query = f"""SELECT height, {_NAME} AS name, slot, segment, {", ".join(Correction._fields[2:])}

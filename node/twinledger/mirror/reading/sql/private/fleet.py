@@ -104,7 +104,8 @@ def outermost(
 
     It tries ever more days, so that a few samples do not cost a series' whole history.
     """
-    parts, length = list[str](), 2
+    parts = list[str]()
+    length = 2
     while slots and _WIDENING * length < len(days := view.lake.days(slots, *in_calendar(period))):
         if last:
             window = Period((days.stop - length) * DAY_US, period.to_us)
@@ -113,15 +114,17 @@ def outermost(
         query = f"""SELECT {SERIES} FROM {table(view, slots, window)} WHERE {condition}
             GROUP BY 1 HAVING count(*) >= {count:d}"""
         done = {each for (each,) in view.lake.rows(query)}
-        parts.append(table(view, [it for it in slots if it >> SERIES_SHIFT in done], window))
-        slots, length = [it for it in slots if it >> SERIES_SHIFT not in done], _WIDENING * length
+        parts.append(table(view, [slot for slot in slots if slot >> SERIES_SHIFT in done], window))
+        slots = [slot for slot in slots if slot >> SERIES_SHIFT not in done]
+        length = _WIDENING * length
     parts.append(table(view, slots, period))
     return f"(FROM ({' UNION ALL '.join(parts)}) WHERE {condition})"
 
 
 def changed_later(view: View, period: Period) -> set[int]:
     """Returns the series whose totals in the lake are ahead of the view's height, and others."""
-    lake, ends = view.lake, in_calendar(period)
+    lake = view.lake
+    ends = in_calendar(period)
     recorded = lake.samples(None, *ends, after_height=view.height, as_recorded=True)
     corrected = lake.corrections(None, *ends, after_height=view.height)
     query = f"SELECT {SERIES} FROM {recorded} UNION SELECT {SERIES} FROM {corrected}"
@@ -136,10 +139,10 @@ def by_series[Result](
 ) -> dict[int, Result]:
     """Returns the results of ``ask(slots)`` by `Bound.number`, asking once for each series."""
     known: dict[int, Any] = view.once((by_series, question, view.height), dict)
-    if new := [each for each in series if each.readable and each.number not in known]:
+    if new := [bound for bound in series if bound.readable and bound.number not in known]:
         results = ask(slots_of(new))
-        known.update((each.number, results.get(each.number)) for each in new)
-    return {each.number: known[each.number] for each in series if known.get(each.number)}
+        known.update((bound.number, results.get(bound.number)) for bound in new)
+    return {bound.number: known[bound.number] for bound in series if known.get(bound.number)}
 
 
 def sums(
@@ -147,7 +150,8 @@ def sums(
 ) -> dict[int, Sums]:
     """Returns the figures of the series that have samples in a period."""
     (from_us, to_us), number = in_calendar(period), Counted.of(boolean).number
-    first_day, end_day = -(-from_us // DAY_US), to_us // DAY_US
+    first_day = -(-from_us // DAY_US)
+    end_day = to_us // DAY_US
     days = Period(first_day * DAY_US, end_day * DAY_US)
 
     def of_samples(slots: Sequence[int], part: Period) -> str:
@@ -155,10 +159,11 @@ def sums(
             sum({number}), min(time_us), max(time_us) FROM {table(view, slots, part)} GROUP BY 1"""
 
     def ask(slots: list[int]) -> dict[int, Sums]:
-        parts, pieces = [], [(slots, period)]
+        parts = []
+        pieces = [(slots, period)]
         if first_day < end_day and not boolean:
             later = changed_later(view, days)
-            summed = [each for each in slots if each >> SERIES_SHIFT not in later]
+            summed = [slot for slot in slots if slot >> SERIES_SHIFT not in later]
             totals = view.lake.totals(summed, first_day, end_day - 1)
             parts = [
                 f"SELECT slot, samples, numbers, min, max, sum, first_us, time_us FROM {totals}"
@@ -188,8 +193,8 @@ def changes(view: View, series: Collection[Bound]) -> dict[int, list[Change]]:
             detail = f"its private series have more than {_CHANGES_MAX:,} corrections"
             raise LedgerError(Code.ANSWER_TOO_LARGE, detail)
         result = defaultdict(list)
-        for each in map(Change._make, sorted(rows)):
-            result[each.slot >> SERIES_SHIFT].append(each)
+        for change in map(Change._make, sorted(rows)):
+            result[change.slot >> SERIES_SHIFT].append(change)
         return result
 
     return by_series(view, changes, series, ask)
@@ -199,11 +204,9 @@ def reporters(view: View, series: Collection[Bound], period: Period) -> dict[int
     """Returns the authors of the latest samples of each series in a period."""
 
     def ask(slots: list[int]) -> dict[int, Reporters]:
-        most, origin = (
-            min(_REPORTS_EXAMINED, _ALL_REPORTS_EXAMINED // len(series)),
-            view.lake.origin,
-        )
-        collections = {it.bindings[at].collection for it in series for at in it.readable}
+        most = min(_REPORTS_EXAMINED, _ALL_REPORTS_EXAMINED // len(series))
+        origin = view.lake.origin
+        collections = {bound.bindings[at].collection for bound in series for at in bound.readable}
         if len(series) > 1 and (
             authors := view.lake.sole_authors(collections, *in_calendar(period))
         ):
@@ -252,4 +255,4 @@ def readings(
 
 def _by_time(*columns: list[Any]) -> Readings:
     order = sorted(range(len(columns[0])), key=columns[0].__getitem__)
-    return Readings(*([each[index] for index in order] for each in columns))
+    return Readings(*([column[index] for index in order] for column in columns))

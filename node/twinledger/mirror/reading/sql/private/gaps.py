@@ -44,16 +44,17 @@ def of_series(view: View, series: Bound, period: Period) -> tuple[Gap, ...]:
 
 def of_fleet(view: View, series: Collection[Bound], period: Period) -> dict[Gap, set[str]]:
     """Returns each gap of some series with the twins that have it."""
-    period, result = in_calendar(period), defaultdict[Gap, set[str]](set)
+    period = in_calendar(period)
+    result = defaultdict[Gap, set[str]](set)
     terms = cache(partial(_by_terms, view, period))
     held = defaultdict[str, dict[int, str]](dict)
-    for each in series:
-        for position, binding in enumerate(each.bindings):
-            collection, gap = terms(binding, position in each.readable)
+    for bound in series:
+        for position, binding in enumerate(bound.bindings):
+            collection, gap = terms(binding, position in bound.readable)
             if gap:
-                result[gap].add(each.twin_id)
+                result[gap].add(bound.twin_id)
             if collection:
-                held[collection][each.slot(position)] = each.twin_id
+                held[collection][bound.slot(position)] = bound.twin_id
     for collection, twins in held.items():
         for gap, slots in _in_lake(view, collection, sorted(twins), period):
             if part := _within(gap, period):
@@ -95,8 +96,8 @@ def _in_lake(
     view: View, collection: str, slots: list[int], period: Period
 ) -> Iterator[tuple[Gap, list[int]]]:
     ranges = {
-        (omission_gap(it, day, ALL_HOURS), slot_of(it.first_key), it.last_key)
-        for day, it in view.lake.omissions(collection, slots, *period)
+        (omission_gap(omission, day, ALL_HOURS), slot_of(omission.first_key), omission.last_key)
+        for day, omission in view.lake.omissions(collection, slots, *period)
     }
     for gap, first, last in ranges:
         yield gap, slots[bisect_left(slots, first) : bisect_left(slots, last + 1)]
@@ -111,18 +112,19 @@ def omitted(
     view: View, series: Collection[Bound], heights: range
 ) -> Iterator[tuple[Bound, Origin, Gap]]:
     """Yields what some blocks lack of a few series, each part with its transaction."""
-    for each in series:
-        for position in each.readable:
-            slot, collection = each.slot(position), each.bindings[position].collection
-            for day, it in view.lake.omissions(collection, [slot], heights=heights):
-                origin = view.lake.origin(slot, day * DAY_US, it.segment)
-                yield each, origin, omission_gap(it, day, ALL_HOURS)
+    for bound in series:
+        for position in bound.readable:
+            slot = bound.slot(position)
+            collection = bound.bindings[position].collection
+            for day, omission in view.lake.omissions(collection, [slot], heights=heights):
+                origin = view.lake.origin(slot, day * DAY_US, omission.segment)
+                yield bound, origin, omission_gap(omission, day, ALL_HOURS)
 
 
 def doubted_days(view: View, series: Bound) -> list[Gap]:
     """Returns the days of a series that rest on a disputed or unconfirmed seal."""
     collections = {series.bindings[position].collection for position in series.readable}
-    return [gap for each in sorted(collections) for gap in view.lake.doubts(each)]
+    return [gap for collection in sorted(collections) for gap in view.lake.doubts(collection)]
 
 
 def extra_warnings(view: View) -> tuple[str, ...]:
@@ -138,7 +140,8 @@ def extra_needed() -> LedgerError:
 
 
 def _within(gap: Gap, period: Period) -> Gap | None:
-    from_us, to_us = max(gap.from_us, period.from_us), min(gap.to_us, period.to_us)
+    from_us = max(gap.from_us, period.from_us)
+    to_us = min(gap.to_us, period.to_us)
     return replace(gap, from_us=from_us, to_us=to_us) if from_us < to_us else None
 
 
@@ -155,31 +158,31 @@ def _is_open(view: View, binding: SeriesBinding, period: Period) -> bool:
 def is_closed(view: View, series: Bound, period: Period) -> bool:
     """Returns whether the reader may read no part of a period."""
     readable = (series.bindings[position] for position in series.readable)
-    if any(overlaps(each, period) and _is_open(view, each, period) for each in readable):
+    if any(overlaps(binding, period) and _is_open(view, binding, period) for binding in readable):
         return False
-    return not series.readable or any(overlaps(each, period) for each in series.bindings)
+    return not series.readable or any(overlaps(binding, period) for binding in series.bindings)
 
 
 def refusal(view: View, series: Bound, period: Period) -> LedgerError:
     """Returns why the reader gets nothing of a period, with one of the `REFUSALS`."""
     subject = f"{series.key} of {series.twin_id}"
-    near = [each for each in series.bindings if overlaps(each, period)] or series.bindings
-    closed = [each for each in series.hidden if each in near and not each.erased]
+    near = [binding for binding in series.bindings if overlaps(binding, period)] or series.bindings
+    closed = [binding for binding in series.hidden if binding in near and not binding.erased]
     if needs_extra(view, closed):
         return extra_needed()
-    if any(each.is_read_by(view.reader) for each in closed):
+    if any(binding.is_read_by(view.reader) for binding in closed):
         subject += "; this mirror's member is no reader, so ask a mirror of your own"
     return LedgerError(Code.SERIES_IS_PRIVATE if closed else Code.SERIES_ERASED, subject)
 
 
 def warnings(gaps: Sequence[Gap]) -> tuple[str, ...]:
     """Returns a sentence for each of the first gaps."""
-    return _first([each.sentence for each in gaps[:_NAMED_MAX]], len(gaps))
+    return _first([gap.sentence for gap in gaps[:_NAMED_MAX]], len(gaps))
 
 
 def fleet_warnings(gaps: dict[Gap, set[str]]) -> tuple[str, ...]:
     """Returns a sentence for each of the newest gaps, with its twins."""
-    newest = sorted(gaps, key=lambda each: (-each.to_us, each.sentence))[:_NAMED_MAX]
+    newest = sorted(gaps, key=lambda gap: (-gap.to_us, gap.sentence))[:_NAMED_MAX]
     return _first([f"{first_few(sorted(gaps[it]), _NAMED_MAX)}: {it}" for it in newest], len(gaps))
 
 

@@ -32,7 +32,8 @@ def until(moment: Moment) -> Period:
 
 def rows(moment: Moment, series: Collection[Bound]) -> dict[int, Logged]:
     """Returns the last readable private sample of each series, by `Bound.number`."""
-    view, period = moment.view, until(moment)
+    view = moment.view
+    period = until(moment)
 
     def ask(slots: list[int]) -> dict[int, Logged]:
         later = fleet.changed_later(view, ALWAYS)
@@ -41,7 +42,7 @@ def rows(moment: Moment, series: Collection[Bound]) -> dict[int, Logged]:
         result = {number: it for number, it in newest.items() if number not in unknown}
         end_us = min(period.to_us, view.visibility.time_us)
         for from_us in (end_us - HOUR_US, end_us - DAY_US, 0):  # most have a recent one
-            if rest := [each for each in slots if each >> SERIES_SHIFT in unknown]:
+            if rest := [slot for slot in slots if slot >> SERIES_SHIFT in unknown]:
                 table = fleet.outermost(view, rest, Period(from_us, period.to_us), 1)
                 result |= _last_in(view, table)
                 unknown -= result.keys()
@@ -63,7 +64,7 @@ def is_last(moment: Moment, series: Bound, row: Logged | None, public_us: int | 
     if len(series.readable) == len(series.bindings):
         return True
     rest = Period(row.time_us + 1, until(moment).to_us)
-    return not any(gaps.overlaps(each, rest) for each in series.hidden if not each.erased)
+    return not any(gaps.overlaps(binding, rest) for binding in series.hidden if not binding.erased)
 
 
 def public_is_last(moment: Moment, series: Bound, row: Logged | None, public_us: int) -> bool:
@@ -77,18 +78,22 @@ def public_is_last(moment: Moment, series: Bound, row: Logged | None, public_us:
 
 def doubts(moment: Moment, series: Collection[Bound]) -> dict[Gap, set[str]]:
     """Returns the gaps that put a last sample in doubt, with their twins."""
-    last, result = rows(moment, series), {}
-    times = {it.twin_id: last[it.number].time_us if it.number in last else 0 for it in series}
+    last = rows(moment, series)
+    result = {}
+    times = {
+        bound.twin_id: last[bound.number].time_us if bound.number in last else 0 for bound in series
+    }
     period = Period(min(times.values(), default=0), until(moment).to_us)
     for gap, twin_ids in gaps.of_fleet(moment.view, series, period).items():
         if gap.kind in DOUBTS:
-            result[gap] = {each for each in twin_ids if times[each] < gap.to_us}
+            result[gap] = {twin_id for twin_id in twin_ids if times[twin_id] < gap.to_us}
     return {gap: twin_ids for gap, twin_ids in result.items() if twin_ids}
 
 
 def value_of(view: View, series: Bound, row: Logged) -> Value:
     """Returns a private sample with its origin."""
-    log, value = Log(view, series), large_values.decode(view, row.json, row.number)
+    log = Log(view, series)
+    value = large_values.decode(view, row.json, row.number)
     corrector = log.corrector(row)
     return Value(
         *(series.key, value, row.time_us, None, corrector or log.origin(row)),
@@ -101,7 +106,7 @@ def merged(
     moment: Moment, series: Collection[Bound], public: Iterable[tuple[str, Value]]
 ) -> Iterator[tuple[str, Value]]:
     """Yields twins with their last samples, given the last public ones and the private series."""
-    by_number = {each.number: each for each in series}
+    by_number = {bound.number: bound for bound in series}
     fleet.changes(moment.view, series)
     for twin_id, it in chosen(moment, series, public):
         if isinstance(it, Logged):
@@ -116,12 +121,13 @@ def chosen(
     """Like `merged`, but looks up no origin of a private sample."""
     last = rows(moment, series)
     others = {(twin_id, value.key): value for twin_id, value in public}
-    for each in series:
-        row, value = last.get(each.number), others.pop((each.twin_id, each.key), None)
-        if row and is_last(moment, each, row, value.time_us if value else None):
-            yield each.twin_id, row
-        elif value and public_is_last(moment, each, row, value.time_us):
-            yield each.twin_id, value
+    for bound in series:
+        row = last.get(bound.number)
+        value = others.pop((bound.twin_id, bound.key), None)
+        if row and is_last(moment, bound, row, value.time_us if value else None):
+            yield bound.twin_id, row
+        elif value and public_is_last(moment, bound, row, value.time_us):
+            yield bound.twin_id, value
     yield from ((twin_id, value) for (twin_id, _), value in others.items())
 
 
@@ -134,17 +140,20 @@ def items(view: View, key: str) -> dict[str, Sequence[Item]]:
     def load() -> dict[str, Sequence[Item]]:
         if not (series := bindings.of_key(view, key)):
             return {}
-        moment, stored = Moment.of(view), schema.series.c
+        moment = Moment.of(view)
+        stored = schema.series.c
         query = select(stored.twin_id, stored.latest_us)
         query = query.filter_by(name=key.removeprefix(SERIES_PREFIX))
         public = dict(view.rows(query.where(bindings.is_private(view, stored.twin_id, key))))
-        last, result = rows(moment, series), dict[str, Sequence[Item]]()
-        for each in series:
-            row, public_us = last.get(each.number), public.get(each.twin_id)
-            if row and is_last(moment, each, row, public_us):
-                result[each.twin_id] = items_of(key, values.sample_of(row.number, row.json))
-            elif public_us is None or not public_is_last(moment, each, row, public_us):
-                result[each.twin_id] = ()
+        last = rows(moment, series)
+        result = dict[str, Sequence[Item]]()
+        for bound in series:
+            row = last.get(bound.number)
+            public_us = public.get(bound.twin_id)
+            if row and is_last(moment, bound, row, public_us):
+                result[bound.twin_id] = items_of(key, values.sample_of(row.number, row.json))
+            elif public_us is None or not public_is_last(moment, bound, row, public_us):
+                result[bound.twin_id] = ()
         return result
 
     return view.once((items, key, view.height), load) if bindings.may_be_private(view, key) else {}

@@ -113,7 +113,9 @@ class Log:
         """Returns the first of `heights`, without reading the files of later blocks."""
         if not (first := self.first(period, 1)):
             return []
-        lake, slots, ends = self.view.lake, slots_of([self.series]), fleet.in_calendar(period)
+        lake = self.view.lake
+        slots = slots_of([self.series])
+        ends = fleet.in_calendar(period)
         samples = lake.samples(slots, *ends, height=self.view.height, recorded_by=first[0].height)
         return [*lake.rows(f"SELECT min(height) FROM {samples} WHERE {self.counted}")[0]]
 
@@ -172,7 +174,9 @@ class Log:
     def corrector(self, row: Logged) -> Origin | None:
         """Returns the transaction that last corrected a sample, or None."""
         changes = reversed(self.changes(Period(row.time_us, row.time_us + 1)))
-        return next((self.origin(it) for it in changes if it.target == [*row[1:4]]), None)
+        return next(
+            (self.origin(change) for change in changes if change.target == [*row[1:4]]), None
+        )
 
     def model_version(self, height: int) -> int:
         """Returns the twin's version that set the model under which a block's samples count."""
@@ -190,8 +194,8 @@ class Log:
 
     def _number(self) -> str:
         result = number = self.counted.number
-        for index, (version, each) in enumerate(self.conversions):
-            scaled = f"{number} * {float(each.factor):.17e} + {float(each.offset):.17e}"
+        for index, (version, conversion) in enumerate(self.conversions):
+            scaled = f"{number} * {float(conversion.factor):.17e} + {float(conversion.offset):.17e}"
             result = (
                 f"if(height > {self._models()[version]}, {scaled}, {result})" if index else scaled
             )
@@ -200,7 +204,8 @@ class Log:
     def _listed(self, period: Period, condition: str, direction: str, limit: int) -> list[Logged]:
         columns = f"{', '.join(ORDER)}, height, {self._number()}, json"
         order = ", ".join(f"{each} {direction}" for each in ORDER)
-        slots, wanted = slots_of([self.series]), f"{self.counted} AND {condition}"
+        slots = slots_of([self.series])
+        wanted = f"{self.counted} AND {condition}"
         samples = fleet.outermost(self.view, slots, period, limit, wanted, last=direction == "DESC")
         query = f"SELECT {columns} FROM {samples} ORDER BY {order} LIMIT {limit:d}"
         return [*map(Logged._make, self.view.lake.rows(query))]

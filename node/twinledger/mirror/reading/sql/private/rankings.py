@@ -28,24 +28,34 @@ class Entrants(NamedTuple):
     @classmethod
     def of(cls, view: View, holders: Mapping[str, Select[Any]]) -> Self:
         """Returns those among the twins that hold each key."""
-        every = (it for key, ids in holders.items() for it in bindings.of_twins(view, key, ids))
-        return cls(view, {each.twin_id: each for each in every})
+        every = (
+            bound for key, ids in holders.items() for bound in bindings.of_twins(view, key, ids)
+        )
+        return cls(view, {bound.twin_id: bound for bound in every})
 
     def among(self, twin_ids: Iterable[str]) -> Self:
         """Returns those of some twins."""
-        return self._replace(series={it: self.series[it] for it in twin_ids if it in self.series})
+        return self._replace(
+            series={twin_id: self.series[twin_id] for twin_id in twin_ids if twin_id in self.series}
+        )
 
     def sums(self, period: Period, boolean: bool = False) -> dict[str, fleet.Sums]:
         """Returns the figures of those with readable samples in a period."""
         sums = fleet.sums(self.view, self.series.values(), period, boolean=boolean)
-        return {name: sums[it.number] for name, it in self.series.items() if it.number in sums}
+        return {
+            name: sums[series.number]
+            for name, series in self.series.items()
+            if series.number in sums
+        }
 
     def figures(self, period: Period, boolean: bool) -> dict[str, Bucket]:
         """Returns the figures of those with numbers."""
         return {
-            name: Bucket(*period, it.numbers, it.min, it.max, it.sum, it.sum / it.numbers)
-            for name, it in self.sums(period, boolean).items()
-            if it.numbers
+            name: Bucket(
+                *period, sums.numbers, sums.min, sums.max, sums.sum, sums.sum / sums.numbers
+            )
+            for name, sums in self.sums(period, boolean).items()
+            if sums.numbers
         }
 
     def load_details(self, period: Period) -> None:
@@ -57,7 +67,7 @@ class Entrants(NamedTuple):
     def twin_with_others(self, period: Period, boolean: bool) -> str | None:
         """Returns one that has values in a period which do not count, or None."""
         mixed = sorted(
-            name for name, it in self.sums(period, boolean).items() if it.samples > it.numbers
+            name for name, sums in self.sums(period, boolean).items() if sums.samples > sums.numbers
         )
         for name in islice(mixed, _MIXED_EXAMINED):
             if Log(self.view, self.series[name], Counted.of(boolean)).has_others(period):
@@ -66,17 +76,19 @@ class Entrants(NamedTuple):
 
     def absentees(self, period: Period, boolean: bool) -> dict[UnrankedReason, list[str]]:
         """Returns those without private numbers in a period, by reason."""
-        view, sums, result = self.view, self.sums(period, boolean), defaultdict(list)
-        empty = [it for name, it in self.series.items() if name not in sums]
+        view = self.view
+        sums = self.sums(period, boolean)
+        result = defaultdict(list)
+        empty = [series for name, series in self.series.items() if name not in sums]
         changes = fleet.changes(view, empty)
         result[UnrankedReason.NO_NUMBERS] = [name for name, it in sums.items() if not it.numbers]
-        for each in empty:
+        for bound in empty:
             reason = UnrankedReason.NO_VALUES
-            if each.number in changes and Log(view, each).changes(period):
+            if bound.number in changes and Log(view, bound).changes(period):
                 reason = UnrankedReason.WITHDRAWN
-            if gaps.is_closed(view, each, period) or any(
-                gaps.overlaps(it, period) for it in each.hidden
+            if gaps.is_closed(view, bound, period) or any(
+                gaps.overlaps(binding, period) for binding in bound.hidden
             ):
                 reason = UnrankedReason.PRIVATE
-            result[reason].append(each.twin_id)
+            result[reason].append(bound.twin_id)
         return result
