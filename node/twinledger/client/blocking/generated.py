@@ -490,7 +490,7 @@ class SyncTwins:
         model: str | None = None,
         strict: bool = False,
     ) -> dict[str, PropertyValue]:
-        """Reads typed texts, such as `0071` or `3 bar`, as the twin's model means them.
+        """Reads typed texts, such as `1.10` or `3 bar`, as the twin's model means them.
 
         See `Twins.parse`.
         """
