@@ -54,7 +54,7 @@ def sources() -> list[Path]:
 
 
 def next_step(code: Code, how_to_declare: str) -> str:
-    """Returns a code's advice for these clients, which have no private data and no second case."""
+    """Returns a code's advice for these clients, which have no private data."""
     entry = CATALOGUE[code]
     if code is Code.PROPERTY_IS_PRIVATE:
         return (
@@ -64,9 +64,6 @@ def next_step(code: Code, how_to_declare: str) -> str:
         )
     if code is Code.SERIES_IS_PRIVATE:
         return "To read or write a private series, use REST or the Python SDK: this client cannot."
-    if case := entry.second_case:
-        _, words, advice = case
-        return f"{entry.next_step} But if it needs {words}: {advice}"
     return entry.next_step
 
 

@@ -23,7 +23,7 @@ from twinledger.core.ledger.roles import Role
 from twinledger.core.ledger.transaction import Signer
 from twinledger.core.twins.access_rules import Effect, Permission
 from twinledger.server.calls.admission_control import READ_STREAMS_EACH
-from twinledger.server.calls.authentication import Rates
+from twinledger.server.calls.rate_limits import Rates
 from twinledger.v1.twin_service_pb2 import GetTwinRequest
 from twinledger.v1.twin_service_pb2_grpc import TwinServiceStub
 

@@ -1,4 +1,4 @@
-"""The steps from a refused feature to protocol 2 work as printed, and so does governance there."""
+"""The steps from a refused feature to the newest protocol work as printed, and so does governance there."""
 
 import json
 from collections.abc import Callable
@@ -19,7 +19,7 @@ RULE = 'rule hot for twin "pump-7" when heat > 90 then raise overheated\n'
 
 @pytest.fixture
 def access(start_devnet: Callable[..., Path]) -> tuple[object, ...]:
-    """Two nodes that could execute protocol 2, on a ledger that is still under protocol 1."""
+    """Two nodes that could execute the newest protocol, on a ledger that is still under protocol 1."""
     create(DEVNET, 2, protocol=1)
     return ("--devnet", start_devnet(2))
 
@@ -35,16 +35,16 @@ def test_an_idle_ledger_is_upgraded_by_following_the_advice_and_a_delegate_then_
 ):
     refused = user.fail("PROTOCOL_TOO_OLD", *ADD_DELEGATE, *access)
     proposed = user.follow(Step.PROPOSE_PROTOCOL, refused)
-    assert "maintenance-1 is ready for protocol 2." in proposed
+    assert "maintenance-1 is ready for protocol 3." in proposed
     user.follow(Step.VOTE, proposed, member="maintenance")
     begins = answer(user, "consortium", "show", *access)["pending_protocol_height"]
-    assert f"From block {begins} on, the ledger runs under protocol 2" in proposed
+    assert f"From block {begins} on, the ledger runs under protocol 3" in proposed
     status = user.type("node", "status", "--node", "utility-1", *access)
-    assert f"1; 2 from block {begins} on" in status
+    assert f"1; 3 from block {begins} on" in status
 
     refused = user.fail("PROTOCOL_TOO_OLD", *ADD_DELEGATE, *access)
     assert "vote" not in refused
-    assert "Protocol 2 is in force." in user.follow(Step.ACTIVATE_PROTOCOL, refused)
+    assert "Protocol 3 is in force." in user.follow(Step.ACTIVATE_PROTOCOL, refused)
     assert f"in block {begins + 1}" in user.type(*ADD_DELEGATE, *access)
 
     dana, propose = (*access, "--as", "maintenance/dana"), ("consortium", "propose", "rules")
@@ -126,7 +126,7 @@ def test_a_ledger_whose_nodes_are_not_ready_is_not_stopped_and_a_devnet_is_upgra
     user.type(*ADD_DELEGATE, *access)
     user.type("devnet", "restart", "utility-1", "--dir", devnet)
     status = answer(user, "node", "status", "--node", "utility-1", *access)
-    assert (status["protocol_versions"], status["protocol"]) == ([1, 2, 3], 2)
+    assert (status["protocol_versions"], status["protocol"]) == ([1, 2, 3], 3)
     back = ("devnet", "up", "--protocol", 1, "--dir", devnet, "--detach")
     user.fail("cannot return to 1", *back)
     assert answer(user, "devnet", "down", "--dir", devnet)["stopped"]
@@ -146,6 +146,6 @@ def test_a_devnet_of_protocol_2_gets_protocol_3_by_the_advice(
     access = ("--devnet", start_devnet(1))
     allowance = ("consortium", "propose", "allowance", "1GB", *access)
     refused = user.fail("PROTOCOL_TOO_OLD", *allowance)
-    assert "It adds private series" in user.follow(Step.PROPOSE_PROTOCOL_3, refused)
-    user.follow(Step.UPGRADE_DEVNET_TO_3, refused)
+    assert "It adds private series" in user.follow(Step.PROPOSE_PROTOCOL, refused)
+    user.follow(Step.UPGRADE_DEVNET, refused)
     user.type(*allowance)

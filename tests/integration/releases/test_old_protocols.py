@@ -72,13 +72,14 @@ def start_consortium(site: Site) -> None:
 
 
 def write_and_vote(site: Site) -> None:
-    """Ordinary writes need no vote. The refusal of a newer one names the step that leads to it."""
+    """Ordinary writes need no vote. The refusal of a newer one names the vote."""
     new = site.new
     new.run("devnet up --dir D --detach --no-mirror\ntwin set plain flow=2")
     assert answer(new, "consortium show")["protocol"] == 1
     refused = output_of(new, ADD_DELEGATE)
     assert "PROTOCOL_TOO_OLD" in refused
-    follow(new, Step.PROPOSE_PROTOCOL, refused)
+    assert "consortium propose protocol" in refused
+    new.run("consortium propose protocol 2")
     new.run("consortium vote 1 --approve --as maintenance/admin")
     assert answer(new, "consortium activate")["protocol"] == 2
 

@@ -54,8 +54,8 @@ from twinledger.core.proofs import verify
 from twinledger.core.proofs.checking import trust
 from twinledger.core.twins.access_rules import Permission
 from twinledger.devnet import creation
-from twinledger.server.calls.authentication import Rates
 from twinledger.server.calls.cpu_quota import CpuQuota
+from twinledger.server.calls.rate_limits import Rates
 from twinledger.server.clock import WRONG_US
 from twinledger.server.configuration import load
 from twinledger.server.maintenance import key_rotation

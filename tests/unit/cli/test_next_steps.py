@@ -24,7 +24,7 @@ NOT_ADVICE = {
     "core/ledger/catalogue/steps.py",
     "cli/verify_page.py",  # a page for paper; test_verify.py runs its command
     "server/maintenance/auditing/damage.py",  # says which command notices a damaged file
-    *(f"portal/api/{name}.py" for name in ("description", "responses", "submitting")),  # OpenAPI
+    *(f"portal/api/{name}.py" for name in ("routes", "responses", "submitting")),  # OpenAPI
 }
 WITH_COMMANDS = [code for code, entry in CATALOGUE.items() if "`twinledger " in entry.next_step]
 

@@ -36,9 +36,7 @@ from twinledger.client import (
     TransactionReceipt,
     operations,
 )
-from twinledger.core.consortium.governance.changes import ChangeProtocol
 from twinledger.core.consortium.governance.proposals import HEIGHT_PASSED, Proposal, Status
-from twinledger.core.consortium.governance.protocol import NEWEST_VERSION
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.system.warning import warn
 
@@ -156,10 +154,7 @@ def _ballot_lines(ballot: Ballot, review: ChangeReview | None) -> Iterator[str]:
     yield from meaning_of(proposal, ballot.state, ballot.time_us)
     yield "\nNo vote was cast, and none can be any more."
     if ballot.status == HEIGHT_PASSED:
-        change = proposal.change
-        is_newest = isinstance(change, ChangeProtocol) and change.version == NEWEST_VERSION
-        step = Step.PROPOSE_PROTOCOL_3 if is_newest else Step.PROPOSE_PROTOCOL
-        yield f"To propose it with a later height: {next_command(step)}"
+        yield f"To propose it with a later height: {next_command(Step.PROPOSE_PROTOCOL)}"
 
 
 @exampled_command(example="twinledger consortium withdraw 1 --devnet D")

@@ -26,8 +26,6 @@ async def kept_policy_warnings(session: Session, operations: Sequence[Operation]
         for transfer in transfers[:_TWINS_MAX]:
             if (policy := await visible_policy(reads, transfer.twin_id)) is None:
                 continue
-            if not policy.partial:
-                unseen.discard(transfer.twin_id)
             others = (each for each in policy.rules if _is_against(each, transfer.new_owner))
             entries: list[Rule | SignOff] = [*others, *policy.sign_offs]
             if kept := [_text(each) for each in entries if in_force(each, session.time.now_us)]:
@@ -37,6 +35,8 @@ async def kept_policy_warnings(session: Session, operations: Sequence[Operation]
             warnings += kept_content(twin.id, twin.contents, transfer.new_owner)
             series = [each.name for each in twin.private_series]
             warnings += kept_series(twin.id, series, transfer.new_owner)
+            if not policy.partial:
+                unseen.discard(transfer.twin_id)
     if unseen:
         text = f"The policy of {some(unseen)} stays with a transfer, and could not be read in full."
         text += " Others may keep rights, so have an admin read it first."

@@ -63,7 +63,8 @@ class LedgerError(Exception):
     def next_step(self) -> str:
         """A sentence that advises the reader on the next step."""
         entry = CATALOGUE[self.code]
-        advice = next((case for case in entry.cases if case.name == self.fields.get("case")), entry)
+        case = entry.special_case
+        advice = case if case and case.name == self.fields.get("case") else entry
         return self._next_step or advice.next_step
 
     @property

@@ -4,6 +4,7 @@ It authenticates callers, bounds their requests, and turns errors into gRPC stat
 what a method does: the handlers are in `services`.
 
 Read in this order: `methods` (the `@rpc` declaration), `handlers` (the path of a call),
-`authentication` (who calls, and how often), `admission_control` (limits on open calls and bytes),
-`readers` (the threads that read for callers), `cpu_quota` (each peer's share of CPU time).
+`authentication` (who calls), `rate_limits` (requests a second for each identity),
+`admission_control` (limits on open calls and bytes), `readers` (the threads that read for callers),
+`cpu_quota` (each peer's share of CPU time).
 """

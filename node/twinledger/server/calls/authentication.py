@@ -5,18 +5,16 @@ admitted caller is checked again for every message of a stream, so revocation en
 """
 
 import re
-import time
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
-from cachetools import FIFOCache, LRUCache
+from cachetools import FIFOCache
 
 from twinledger.core.consortium.governance.protocol import NEWEST_VERSION, refuse_outdated_client
 from twinledger.core.consortium.identities import IdentityRecord, find_identity
 from twinledger.core.consortium.members import Consortium, load_consortium
 from twinledger.core.ledger.errors import Code, LedgerError
-from twinledger.core.ledger.names import IdentityName
 from twinledger.core.ledger.read_token import (
     METADATA_KEY,
     PROTOCOL_METADATA_KEY,
@@ -27,6 +25,7 @@ from twinledger.core.ledger.roles import Role
 from twinledger.core.twins.visibility import Visibility
 from twinledger.server.calls.admission_control import CallSender
 from twinledger.server.calls.methods import Audience, require_audience
+from twinledger.server.calls.rate_limits import Rates
 from twinledger.server.calls.readers import SHARED_MAX
 from twinledger.server.clock import Clock
 from twinledger.server.storage.chain.reader import ChainReader
@@ -39,50 +38,6 @@ _PROTOCOL_NUMBER: Final = re.compile("[1-9][0-9]{0,8}")
 
 _REFLECTION: Final = "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo"
 _OWN_METHODS: Final = "/twinledger.v1.", "/grpc.health.v1."
-
-_BURST_SECONDS: Final = 2.0
-"""The size of a bucket, in seconds of the allowed rate."""
-_IDENTITIES_KEPT: Final = 16_384
-"""The most buckets in memory. An identity whose bucket was dropped starts with a full one."""
-
-
-@dataclass(slots=True)
-class _Bucket:
-    level: float
-    filled_at_s: float
-
-
-@dataclass(slots=True)
-class Rates:
-    """The buckets of all callers of this node."""
-
-    clock_s: Callable[[], float] = time.monotonic
-    _buckets: "LRUCache[IdentityName, _Bucket]" = field(
-        default_factory=lambda: LRUCache(_IDENTITIES_KEPT)
-    )
-
-    def take(self, identity: IdentityName, count: int, per_second: int) -> int:
-        """Takes up to `count` tokens from an identity's bucket; returns how many it took."""
-        bucket = self._filled(identity, per_second)
-        passed = min(count, int(bucket.level))
-        bucket.level -= passed
-        return passed
-
-    def refusal(self, identity: IdentityName, per_second: int) -> LedgerError:
-        """Returns the RATE_LIMITED error, which says when the next request is allowed."""
-        missing = 1.0 - self._filled(identity, per_second).level
-        after_us = max(1, int(missing / per_second * 1e6))
-        detail = f"at most {per_second} requests a second"
-        return LedgerError(Code.RATE_LIMITED, detail, retry_after_us=after_us)
-
-    def _filled(self, identity: IdentityName, per_second: int) -> _Bucket:
-        now_s, most = self.clock_s(), max(1.0, _BURST_SECONDS * per_second)
-        bucket = self._buckets.get(identity)
-        if bucket is None:
-            bucket = self._buckets[identity] = _Bucket(most, now_s)
-        bucket.level = min(most, bucket.level + (now_s - bucket.filled_at_s) * per_second)
-        bucket.filled_at_s = now_s
-        return bucket
 
 
 @dataclass(slots=True)

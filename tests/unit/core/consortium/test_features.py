@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 
 from twinledger.core.consortium.governance.features import FIRST_VERSION, Feature
-from twinledger.core.consortium.governance.protocol import KNOWN_VERSIONS
+from twinledger.core.consortium.governance.protocol import KNOWN_VERSIONS, NEWEST_VERSION
+from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.errors import Code, LedgerError
 
 PACKAGE = Path(__file__).resolve().parents[4] / "node" / "twinledger"
@@ -69,3 +70,8 @@ def test_a_missing_feature_is_refused_with_the_version_that_has_it():
     with pytest.raises(LedgerError, match="hand-overs need protocol 3") as refusal:
         Feature.CUSTODY.require(2)
     assert refusal.value.code is Code.PROTOCOL_TOO_OLD
+
+
+@pytest.mark.parametrize("step", [Step.PROPOSE_PROTOCOL, Step.UPGRADE_DEVNET])
+def test_the_advice_for_a_missing_feature_names_the_newest_protocol(step):
+    assert f"protocol {NEWEST_VERSION} " in step.value

@@ -16,8 +16,9 @@ from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.names import IdentityName
 from twinledger.core.ledger.read_token import METADATA_KEY, make_token
 from twinledger.core.ledger.roles import Role
-from twinledger.server.calls.authentication import Authenticator, Caller, Rates
+from twinledger.server.calls.authentication import Authenticator, Caller
 from twinledger.server.calls.methods import Audience
+from twinledger.server.calls.rate_limits import Rates
 from twinledger.server.clock import Clock
 
 METHOD = "/twinledger.v1.TwinService/GetTwin"

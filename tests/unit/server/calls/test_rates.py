@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 from twinledger.core.ledger.errors import Code
 from twinledger.core.ledger.limits import RANGES
 from twinledger.core.ledger.names import IdentityName
-from twinledger.server.calls import authentication
-from twinledger.server.calls.authentication import Rates
+from twinledger.server.calls import rate_limits
+from twinledger.server.calls.rate_limits import Rates
 
 PUMP, TANK = IdentityName("utility/pump"), IdentityName("utility/tank")
 
@@ -68,7 +68,7 @@ def test_a_changed_limit_holds_from_the_next_call_on():
 
 
 def test_only_so_many_buckets_are_kept(monkeypatch):
-    monkeypatch.setattr(authentication, "_IDENTITIES_KEPT", 3)
+    monkeypatch.setattr(rate_limits, "_IDENTITIES_KEPT", 3)
     taken = Rates(Clock())
     for number in range(10):
         taken.take(IdentityName(f"utility/{number}"), 1, 10)

@@ -25,7 +25,7 @@ from twinledger.core.ledger.transaction import Signer
 from twinledger.core.ledger.trees.state_proof import End, StateProof
 from twinledger.core.proofs import light_client
 from twinledger.core.twins.access_rules import Permission
-from twinledger.server.calls.authentication import Rates
+from twinledger.server.calls.rate_limits import Rates
 from twinledger.v1.ledger_service_pb2 import ProveTwinsRequest
 
 AUDITOR = signer("maker/auditor")

@@ -22,7 +22,6 @@ class Entry:
         status: The name of the gRPC status with which it is returned.
         waiting_helps: True when the same request may succeed later, unchanged.
         special_case: The case in which other advice replaces `next_step`.
-        second_case: Another such case, for a detail that lacks the words of the first.
     """
 
     sentence: str
@@ -30,12 +29,6 @@ class Entry:
     status: str
     waiting_helps: bool = False
     special_case: SpecialCase | None = None
-    second_case: SpecialCase | None = None
-
-    @property
-    def cases(self) -> list[SpecialCase]:
-        """Its special cases."""
-        return [each for each in (self.special_case, self.second_case) if each]
 
 
 INVALID = "INVALID_ARGUMENT"

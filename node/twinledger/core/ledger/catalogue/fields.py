@@ -101,7 +101,7 @@ def derived_fields(code: str, detail: str) -> dict[str, str]:
                 fields["case"] = name[1:]
             elif value:
                 fields[name] = value
-    if special := next((it for it in CATALOGUE[Code(code)].cases if it.words in detail), None):
+    if (special := CATALOGUE[Code(code)].special_case) and special.words in detail:
         fields["case"] = special.name
     return fields
 

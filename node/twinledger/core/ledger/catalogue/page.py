@@ -51,7 +51,7 @@ def _render_section(title: str, entries: dict[Code, Entry]) -> str:
 
 def _render_entry(code: Code, entry: Entry) -> str:
     advice = re.sub(r"docs/([\w/-]+\.md)", r"[\1](\1)", entry.next_step)
-    for case in entry.cases:
+    if case := entry.special_case:
         advice += ' If `case` is `{}` (the message says "{}"): {}'.format(*case)
     if names := dict.fromkeys(re.findall(r"{(\w+)}", "".join(SENTENCES.get(code, ())))):
         advice += f" [Fields](#fields): `{'`, `'.join(names)}`."

@@ -33,8 +33,7 @@ class Step(Enum):
 
     START_DEVNET = "devnet up --dir DEVNET"
     SHOW_DEVNET = "devnet status --dir DEVNET"
-    UPGRADE_DEVNET = "devnet up --protocol 2 --detach --dir DEVNET"
-    UPGRADE_DEVNET_TO_3 = "devnet up --protocol 3 --detach --dir DEVNET"
+    UPGRADE_DEVNET = "devnet up --protocol 3 --detach --dir DEVNET"
     RESTART_DEVNET_NODE = "devnet restart NODE --dir DEVNET"
     ADD_TO_DEVNET = "devnet add NODE_FOLDER --dir DEVNET"
 
@@ -108,8 +107,7 @@ class Step(Enum):
     WITHDRAW = "consortium withdraw NUMBER --profile PROFILE"
     GRANT_NAMESPACE = "consortium propose grant-namespace NAMESPACE MEMBER --profile PROFILE"
     PROPOSE_RULES = "consortium propose rules SETTINGS --profile PROFILE"
-    PROPOSE_PROTOCOL = "consortium propose protocol 2 --profile PROFILE"
-    PROPOSE_PROTOCOL_3 = "consortium propose protocol 3 --profile PROFILE"
+    PROPOSE_PROTOCOL = "consortium propose protocol 3 --profile PROFILE"
     PROPOSE_ALLOWANCE = "consortium propose allowance SIZE --profile PROFILE"
     ACTIVATE_PROTOCOL = "consortium activate --profile PROFILE"
     LIST_EVIDENCE = "consortium evidence list --profile PROFILE"

@@ -109,12 +109,6 @@ TRANSACTION: dict[Code, Entry] = {
             "which is agreed",
             f"Wait for that block, or make the blocks up to it with {Step.ACTIVATE_PROTOCOL}.",
         ),
-        second_case=SpecialCase(
-            "protocol_3",
-            "protocol 3",
-            f"The members must first vote for it: {Step.PROPOSE_PROTOCOL_3}. A devnet's members"
-            f" vote at once with {Step.UPGRADE_DEVNET_TO_3}.",
-        ),
     ),
     Code.BAD_REASON: Entry(
         "The reason is missing or too long",
