@@ -139,7 +139,7 @@ def test_ctrl_c_that_is_held_does_not_cut_off_the_report(
 def test_a_list_that_ctrl_c_cuts_off_is_called_incomplete_and_still_counted(
     talk: Run, node: FakeNode, lines: Path, monkeypatch: pytest.MonkeyPatch, cut_at: str
 ) -> None:
-    def stuck(*_) -> None:
+    def stuck(*_, **__) -> None:
         raise KeyboardInterrupt
 
     monkeypatch.setattr(interrupts, "_STUCK_SECONDS", math.inf)
