@@ -140,7 +140,11 @@ def kind_of_file(path: Path, name: str) -> FileKind | Unread:
     if known := format_with_signature(start):
         return Unread(known.title, _ALONE, has_plugin=True)
     text = start.decode(json.detect_encoding(start), "replace").lstrip()
-    forms = (it for key, it in _BY_TEXT.items() if re.match(key, text, re.DOTALL | re.IGNORECASE))
+    forms = (
+        description
+        for key, description in _BY_TEXT.items()
+        if re.match(key, text, re.DOTALL | re.IGNORECASE)
+    )
     return next(forms, FileKind.TEXT)
 
 
@@ -148,10 +152,13 @@ def _of_zip(path: Path, name: str) -> FileKind | Unread:
     with open_zip(path, name) as package:
         names = set(package.namelist())
         # Google Sheets has written the type only into the manifest.
-        typed = [each for each in ("mimetype", "META-INF/manifest.xml") if each in names]
+        typed = [name for name in ("mimetype", "META-INF/manifest.xml") if name in names]
         if typed and "content.xml" in names:
             with package.open(typed[0]) as stream:
                 is_sheet = b"spreadsheet" in stream.read(_START_BYTES)
             return FileKind.ODS if is_sheet else Unread("an OpenDocument text or drawing", _ASK)
-        members = {each.lower().replace("\\", "/") for each in package.namelist()}
-    return next((it for member, it in _BY_MEMBER.items() if member in members), FileKind.PACKAGE)
+        members = {name.lower().replace("\\", "/") for name in package.namelist()}
+    return next(
+        (description for member, description in _BY_MEMBER.items() if member in members),
+        FileKind.PACKAGE,
+    )

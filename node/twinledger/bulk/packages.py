@@ -132,7 +132,9 @@ def _start_of(path: Path, name: str) -> bytes:
 
 def _decompressed(path: Path, name: str) -> IO[bytes]:
     start = _start_of(path, name)
-    opener: Any = next((it for mark, it in _COMPRESSIONS.items() if re.match(mark, start)), open)
+    opener: Any = next(
+        (opener for mark, opener in _COMPRESSIONS.items() if re.match(mark, start)), open
+    )
     stream: IO[bytes] = opener(path, "rb")
     return stream
 
@@ -148,7 +150,9 @@ def open_zip(path: Path, name: str) -> Iterator[zipfile.ZipFile]:
     """
     with _damage_reported(name), _opened_zip(path, name) as package:
         members = package.infolist()
-        _check_size(path.stat().st_size, name, len(members), sum(it.file_size for it in members))
+        _check_size(
+            path.stat().st_size, name, len(members), sum(member.file_size for member in members)
+        )
         for member in members:
             _check_name(name, member.filename)
             if _ZIP_ENTRY_START in member.comment + member.extra:

@@ -45,7 +45,9 @@ class FileAnswer(NamedTuple):
                 return value.removesuffix(self.blank) + text
             return value
 
-        return self._replace(options={key: fill(it) for key, it in self.options.items()}, blank="")
+        return self._replace(
+            options={key: fill(value) for key, value in self.options.items()}, blank=""
+        )
 
     def added_to(self, options: Mapping[str, Any]) -> dict[str, Any]:
         """Returns the options of an import with this answer."""
@@ -147,10 +149,13 @@ class FirstRows(NamedTuple):
     def columns_in(self, questions: Iterable[FileQuestion]) -> list[int]:
         """Returns the indexes of the columns that the answers to some questions name."""
         options = (
-            it for question in questions for a in question.answers for it in a.options.values()
+            value
+            for question in questions
+            for a in question.answers
+            for value in a.options.values()
         )
         texts = (value for option in options for value in _values(option) if isinstance(value, str))
-        named = {it for text in texts for it in (text, text.rpartition("=")[0]) if it}
+        named = {form for text in texts for form in (text, text.rpartition("=")[0]) if form}
         return [index for index, name in enumerate(self.header) if {name, str(index + 1)} & named]
 
 
@@ -238,7 +243,7 @@ def _joined(questions: Sequence[FileQuestion]) -> Iterator[FileQuestion]:
             options = dict(alike[0].options)
             for key in ADDED_UP.intersection(options):
                 options[key] = options[key] and [
-                    value for each in alike for value in _values(each.options[key])
+                    value for answer in alike for value in _values(answer.options[key])
                 ]
             answers.append(alike[0]._replace(label=f"{alike[0].label} (for all)", options=options))
         advice = first.text.removeprefix(first.problem)

@@ -124,8 +124,12 @@ def _read_folder(path: Path, mapping: TableMapping) -> Iterator[Record]:
 
 def _read_package(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]:
     files = files_in(path, name, is_model_file, parser.DOCUMENT_BYTES_MAX)
-    documents = [(f"{name}:{member}", it) for member, it in files if parser.looks_like_dtdl(it)]
-    if not documents or _are_metadata((it for _, it in documents), mapping):
+    documents = [
+        (f"{name}:{member}", content)
+        for member, content in files
+        if parser.looks_like_dtdl(content)
+    ]
+    if not documents or _are_metadata((content for _, content in documents), mapping):
         return _read_members(path, name, mapping)
     return _ontology(name, documents, len(files) - len(documents))
 
@@ -134,7 +138,9 @@ def _are_metadata(documents: Iterable[bytes], mapping: TableMapping) -> bool:
     """Broken JSON may be meant as DTDL, but not if it names no model and tables are expected."""
     documents = [*documents]
     has_format = any(map(format_with_signature, documents))  # a long one was not read to its end
-    names_a_model = any(b"dtmi:" in each.replace(b"\0", b"") for each in documents)  # also UTF-16
+    names_a_model = any(
+        b"dtmi:" in document.replace(b"\0", b"") for document in documents
+    )  # also UTF-16
     return (bool(mapping.given()) or has_format) and not names_a_model
 
 
@@ -170,7 +176,7 @@ def _check_axes(frame: Any) -> None:
 
 def _arrow_table(source: Any) -> Any:
     """Converts a DataFrame or Series. An index that is more than row numbers becomes a column."""
-    if not any(hasattr(source, each) for each in ("reset_index", "__arrow_c_stream__")):
+    if not any(hasattr(source, attribute) for attribute in ("reset_index", "__arrow_c_stream__")):
         detail = f"a source is a path, a binary file or a DataFrame, not {type(source).__name__}"
         raise LedgerError(Code.BAD_REQUEST, detail)
     with needing_extra("exchange"):

@@ -48,7 +48,7 @@ class ModelTimeline:
     def records(self, *, has_all_times: bool) -> Iterator[EarlierModels]:
         """Yields a record for each series. Only the ends of its batches may have been noted."""
         for series, by_model in sorted(self._times_us.items()):
-            columns = [zip(sorted(each), repeat(index)) for index, each in by_model.items()]
+            columns = [zip(sorted(times_us), repeat(index)) for index, times_us in by_model.items()]
             kept = _without(heapq.merge(*columns), self._withdrawn[series].copy())
             starts: list[tuple[int, int, int]] = []
             for time_us, of_time in groupby(kept, itemgetter(0)):

@@ -123,9 +123,9 @@ class LeftOut:
 def left_out_of(counts: Counter[Reason]) -> tuple[LeftOut, ...]:
     """Returns the omissions that occurred, first in the order of `Omission`."""
     return tuple(
-        LeftOut(each.name.lower(), each.what, counts[each], each.why)
-        for each in dict.fromkeys([*Omission, *counts])
-        if counts[each]
+        LeftOut(omission.name.lower(), omission.what, counts[omission], omission.why)
+        for omission in dict.fromkeys([*Omission, *counts])
+        if counts[omission]
     )
 
 
@@ -163,5 +163,5 @@ def description_of(
         "prefix": source.prefix,
         "provenance": PROVENANCE,
         "counts": dict(counts),
-        "left_out": [asdict(each) for each in left_out_of(left_out)],
+        "left_out": [asdict(omission) for omission in left_out_of(left_out)],
     }

@@ -136,14 +136,14 @@ class _Archive:
         with _faults_at(position):
             files = _field(self._manifest, "files", dict)
             required = [*files, manifest.TWINS, manifest.RELATIONSHIPS]
-            self.files: dict[str, int] = {each: _field(files, each, int) for each in required}
+            self.files: dict[str, int] = {key: _field(files, key, int) for key in required}
 
     def remarks(self) -> list[Note | Loss]:
         """Returns where the archive comes from, and what an import of it will lack."""
         with _faults_at(Position(f"{self._name}/{manifest.MANIFEST}")):
             chain_id = printable(_field(self._manifest, "chain_id", str), 64)
             height = _field(self._manifest, "height", int)
-            losses = [_loss(each) for each in _field(self._manifest, "left_out", list)]
+            losses = [_loss(omission) for omission in _field(self._manifest, "left_out", list)]
         if updates := self.files.get(manifest.HISTORY, 0):
             losses.append(Loss("updates in the archive's history, which is for reading", updates))
         origin = Note(f"{self._name}: an archive of chain {chain_id} at height {height}")
@@ -368,7 +368,7 @@ def _of_updates(updates: Iterable[Any]) -> Iterator[EarlierModels]:
         if kind in ("create", "migrate"):
             timeline.note_model(_field(operation, "model", str, ""))
         for batch in _field(operation, "batches", list, []):
-            ends = {_field(batch, each, int) for each in ("first_us", "last_us")}
+            ends = {_field(batch, key, int) for key in ("first_us", "last_us")}
             timeline.note_samples(_field(batch, "series", str), ends)
     if timeline:
         yield from timeline.records(has_all_times=False)

@@ -25,7 +25,7 @@ _NUMBERS: Final = re.compile(r"[-+.0-9eE,]+")
 def time_cells(times_us: Sequence[int]) -> list[str]:
     """Returns times as `Timestamp.isoformat` writes them, but several times as fast."""
     cells = []
-    for minute, times in groupby(times_us, lambda each: each // MINUTE_US):
+    for minute, times in groupby(times_us, lambda time_us: time_us // MINUTE_US):
         start = Timestamp(minute * MINUTE_US).isoformat().removesuffix("00Z")
         for time_us in times:
             seconds, rest = divmod(time_us % MINUTE_US, SECOND_US)
@@ -85,13 +85,15 @@ def runs_of(file: str, first_line: int, lines: Sequence[str]) -> Iterator[Sample
 
 def kept_runs_of(file: str, first_line: int, lines: Sequence[str]) -> Iterator[SampleRun]:
     """Does the same for lines that end with a retention."""
-    for cell, alike in groupby((line.rpartition(",") for line in lines), lambda it: it[2].strip()):
+    for cell, alike in groupby(
+        (line.rpartition(",") for line in lines), lambda row: row[2].strip()
+    ):
         try:
             days = keep_days(cell)
         except LedgerError:
             detail = f"{Position(file, first_line)}: a retention is written like 30d or forever"
             raise LedgerError(Code.FILE_UNREADABLE, detail) from None
-        rows = [each[0] for each in alike]
+        rows = [row[0] for row in alike]
         for run in runs_of(file, first_line, rows):
             run.keep_days = days
             yield run

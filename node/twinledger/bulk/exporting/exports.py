@@ -198,7 +198,10 @@ class _Work:
         self.writer.has_relationship_properties |= any(
             relationship.properties for relationship in relationships
         )
-        series = [SeriesSpan(it.name, it.count, it.earliest_us, it.latest_us) for it in twin.series]
+        series = [
+            SeriesSpan(series.name, series.count, series.earliest_us, series.latest_us)
+            for series in twin.series
+        ]
         private = tuple(
             [
                 (private_series.name, private_series.encode(b""))

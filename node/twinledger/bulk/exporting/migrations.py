@@ -84,7 +84,7 @@ class Migrations:
             return []
         own = self._series_of(model)
         names = {series.name for series in entry.series} | dict(entry.private_records).keys()
-        names = {it for it in names if it not in own or self._rivals_of(model, it)}
+        names = {name for name in names if name not in own or self._rivals_of(model, name)}
         if not names:
             return []
         has_same_units = names <= own.keys() and all(
@@ -192,7 +192,7 @@ class Migrations:
                         left = []
                         for index, value in samples[key]:
                             _, kept = corrector.apply([time_us], [value])
-                            left += [(index, each) for each in kept]
+                            left += [(index, value) for value in kept]
                             if not kept:
                                 timeline.note_withdrawal(correction.series, time_us, index)
                         samples[key] = left

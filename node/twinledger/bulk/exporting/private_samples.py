@@ -87,7 +87,9 @@ def _keep_days(records: Mapping[str, PrivateSeries], hour: HourOfSamples) -> int
 
 def _hours(twin_id: str, page: SeveralSeries) -> Iterator[HourOfSamples]:
     filled = (hour for hour in page.hours if hour[1].values)
-    for (name, _), alike in groupby(filled, lambda it: (it[0], hour_of(it[1].times_us[0]))):
+    for (name, _), alike in groupby(
+        filled, lambda update: (update[0], hour_of(update[1].times_us[0]))
+    ):
         pairs = (pair for _, hour in alike for pair in zip(hour.times_us, hour.values, strict=True))
         times_us, values = zip(*sorted(pairs, key=itemgetter(0)), strict=True)
         yield HourOfSamples(twin_id, name, times_us, values)

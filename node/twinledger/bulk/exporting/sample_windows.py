@@ -81,7 +81,7 @@ class SampleWindows:
                     yield hours
         elif most:
             totals = await self._of_each(self._hours, numbers)
-            yield {(name, each.from_us): each for name, own in totals.items() for each in own}
+            yield {(name, hour.from_us): hour for name, own in totals.items() for hour in own}
 
     async def _hours_at_most(self, series: str, times_us: range) -> int:
         request = twin_requests.totals(self._twin_id, series, times_us.start, times_us.stop)
@@ -144,7 +144,7 @@ class SampleWindows:
 def _windows(hours: _Hours) -> Iterator[_Hours]:
     window: dict[SeriesHour, Totals] = {}
     count = 0
-    for key in sorted(hours, key=lambda each: each[::-1]):
+    for key in sorted(hours, key=lambda key: key[::-1]):
         if window and count + hours[key].count > WINDOW_SAMPLES_MAX:
             yield window
             window = {}

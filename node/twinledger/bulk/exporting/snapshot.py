@@ -163,8 +163,10 @@ class Snapshot:
         if (later := await self._later_updates(twin, version)) is None:
             return None
         updates, added = later
-        series = [replace(each, count=each.count - added[each.name]) for each in twin.series]
-        kept = tuple(each for each in series if each.count)
+        series = [
+            replace(series, count=series.count - added[series.name]) for series in twin.series
+        ]
+        kept = tuple(stored for stored in series if stored.count)
         return replace(twin, version=twin.version - updates, height=self._height, series=kept)
 
     async def _later_updates(self, twin: Twin, version: int) -> tuple[int, Counter[str]] | None:
@@ -218,4 +220,4 @@ def with_needed(model_ids: Iterable[str], models: Mapping[str, Model]) -> list[M
             raise LedgerError(Code.ANSWER_UNPROVEN, f"the model {model_id} was withheld")
         needs[model_id] = read_model(models[model_id]).needs
         unread += needs[model_id]
-    return [models[each] for each in TopologicalSorter(needs).static_order()]
+    return [models[model_id] for model_id in TopologicalSorter(needs).static_order()]

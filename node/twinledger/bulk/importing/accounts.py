@@ -42,7 +42,11 @@ class Accounts:
     def totals(self) -> dict[str, ImportAccount]:
         """Returns the account of each kind of item that occurred."""
         numbers = {item: {fate.value: self._numbers[item, fate] for fate in Fate} for item in Item}
-        return {item.value: ImportAccount(**it) for item, it in numbers.items() if any(it.values())}
+        return {
+            item.value: ImportAccount(**counts)
+            for item, counts in numbers.items()
+            if any(counts.values())
+        }
 
     def listed(self, fate: Fate) -> tuple[ImportLines, ...]:
         """Returns the lines that were named for one fate."""

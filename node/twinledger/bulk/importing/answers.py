@@ -33,7 +33,7 @@ def answers_for(plan: ImportPlan, remedies: Remedies) -> tuple[FileAnswer, ...]:
         choices.append(remedies.answers(counts, kept))
     if plan.conflicts and plan.on_conflict is OnConflict.STOP:
         choices.append(_about_conflicts({conflict.cause for conflict in plan.conflicts}, remedies))
-    return tuple(together(*each) for each in product(*choices) if each)
+    return tuple(together(*combination) for combination in product(*choices) if combination)
 
 
 def _about_conflicts(causes: set[str], remedies: Remedies) -> list[FileAnswer]:

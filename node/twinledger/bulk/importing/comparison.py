@@ -269,7 +269,7 @@ class Comparison:
             note, *others = dropped.values()
             many = "are stored as written, without their units: no model gives them any"
             yield f"{first_few([*map(path_name, dropped)], 3)} {many if others else note}"
-        if assumed := [f"{path_name(key)} in {it}" for key, it in self._assumed_units.items()]:
+        if assumed := [f"{path_name(key)} in {unit}" for key, unit in self._assumed_units.items()]:
             text = f"no unit was found in the file, so the model's is assumed: {listed(assumed)}"
             yield advising(f"{text}; --unit COL=UNIT states another", "unit", weight=Weight.NOTE)
 
@@ -300,7 +300,7 @@ class Comparison:
         """Returns the existing twins whose properties or samples the plan depends on."""
         named = {*self.staging.twins, *(twin_id for twin_id, _ in self.staging.series)}
         named.update(source for source, _, _ in self.staging.described)
-        return [each for each in self.existing if each in named or self.staging.designs]
+        return [twin_id for twin_id in self.existing if twin_id in named or self.staging.designs]
 
     def plan(self, writes: list[Write], write: Write) -> None:
         """Adds an operation to one of the lists."""

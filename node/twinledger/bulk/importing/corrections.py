@@ -46,7 +46,7 @@ class PlannedCorrections:
 
     def firsts(self) -> dict[tuple[str, str], _Planned]:
         """Returns the first change of each series, after its position."""
-        return {key: each[0] for key, each in self._planned.items()}
+        return {key: changes[0] for key, changes in self._planned.items()}
 
     def drop(self, series: tuple[str, str]) -> int:
         """Forgets the changes of a series, and returns their number."""
@@ -60,8 +60,8 @@ class PlannedCorrections:
             f"{position}: {self._names[key]} at {Timestamp(change.time_us).isoformat()} from"
             f" {value_text(change.old)} to "
             + ("nothing" if change.withdrawn else value_text(change.new))
-            for key, each in self._planned.items()
-            for position, change in each
+            for key, planned in self._planned.items()
+            for position, change in planned
         )
         return tuple(text for _, text in zip(range(_EXAMPLES_MAX), texts, strict=False))
 
@@ -71,9 +71,10 @@ class PlannedCorrections:
         A group waits for the next if it overtakes that one's old values, as a counter must not.
         """
         for key, planned in self._planned.items():
-            changes = (each.change for each in planned)
+            changes = (correction.change for correction in planned)
             hours = [
-                [*each] for _, each in groupby(changes, lambda change: hour_of(change.time_us))
+                [*of_hour]
+                for _, of_hour in groupby(changes, lambda change: hour_of(change.time_us))
             ]
             waiting = list[list[SampleChange]]()
             for start in range(0, len(hours), _HOURS_PER_CALL):

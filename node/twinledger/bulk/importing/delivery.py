@@ -214,7 +214,7 @@ class Delivery(Courier):
                 yield creation.twins[0], cost, group
 
         grouped = room._replace(operations=room.operations // size).pack(groups())
-        await self.send([*chain.from_iterable(each)] for each in grouped)
+        await self.send([*chain.from_iterable(group)] for group in grouped)
         await self.send(transactions_of(chain.from_iterable(waiting.values()), limits))
         pairs = room._replace(operations=max(room.operations // 2, 1))
         items = enumerate(comparison.replacements)
@@ -240,7 +240,7 @@ class Delivery(Courier):
                     self._leave_out_run(run, cause, "")
                 else:
                     courier.runs.append(run)
-            await courier.read_terms(write_terms.by_twin({each[:2] for each in courier.runs}))
+            await courier.read_terms(write_terms.by_twin({run[:2] for run in courier.runs}))
             await courier.check()
             await courier.deliver(self._commit_segment)
             for run, error in courier.refused:
@@ -252,8 +252,8 @@ class Delivery(Courier):
     ) -> None:
         clock = self._writer.session.time
         end_us = clock.now_us + next(lifetimes) * 1e6
-        brief = (min(each, (end_us - clock.now_us) / 1e6) for each in _LIFETIMES_SECONDS)
-        terms = self._timeout_seconds, (each for each in brief if each > 0)
+        brief = (min(lifetime, (end_us - clock.now_us) / 1e6) for lifetime in _LIFETIMES_SECONDS)
+        terms = self._timeout_seconds, (lifetime for lifetime in brief if lifetime > 0)
         self._note_receipt(await commit(self._writer, plan, self._journal, self._submit, *terms))
         self._recorded["samples"] += (count := sum(len(run.samples) for run in runs))
         self._note(count)
@@ -274,7 +274,7 @@ class Delivery(Courier):
                 parts = _ordered_parts(writes, by_twin)
                 queue = deque[Load]([[*map(_piece, writes)]])
                 while len(flying) >= (1 if in_order else self._window) or any(
-                    parts & each for each in flying.values()
+                    parts & in_flight for in_flight in flying.values()
                 ):
                     await _next_outcome(flying)
                 flying[asyncio.create_task(self._deliver(queue))] = parts
@@ -289,7 +289,7 @@ class Delivery(Courier):
             await cancel_and_wait(*flying)
 
     async def _screen(self, load: Load) -> Load:
-        return [each for each in load if not self._is_dropped(each)] if self._causes else load
+        return [write for write in load if not self._is_dropped(write)] if self._causes else load
 
     async def _plan(self, load: Load) -> WritePlan:
         return WritePlan(tuple(loads.operations_of(load)))  # the comparison has fitted each value
@@ -300,12 +300,12 @@ class Delivery(Courier):
         terms = self._timeout_seconds, _LIFETIMES_SECONDS
         receipt = await commit(self._writer, plan, self._journal, self._submit, *terms)
         self._note_receipt(receipt)
-        for each in load:
-            self._recorded["samples" if isinstance(each, Batch) else each.source.kind] += _count(
-                each
+        for write in load:
+            self._recorded["samples" if isinstance(write, Batch) else write.source.kind] += _count(
+                write
             )
-            if isinstance(each, Change) and each.source.kind == "twins":
-                self._existing.add(each.source.twins[0])
+            if isinstance(write, Change) and write.source.kind == "twins":
+                self._existing.add(write.source.twins[0])
         self._note(sum(map(_count, load)))
         return receipt
 
@@ -335,12 +335,12 @@ class Delivery(Courier):
 
     async def _give_up(self, load: Load, rejection: Rejected) -> None:
         cause = cause_of(rejection)
-        for each in load:
-            self._leave_out(each, cause, rejection.detail, _count(each))
-            if isinstance(each, Change) and each.source.kind == "twins":
-                self._causes[each.source.twins[0]] = TWIN_REFUSED
-            elif isinstance(each, Batch) and rejection.code not in ABOUT_SAMPLES:
-                self._causes[each.twin_id, each.series] = cause
+        for write in load:
+            self._leave_out(write, cause, rejection.detail, _count(write))
+            if isinstance(write, Change) and write.source.kind == "twins":
+                self._causes[write.source.twins[0]] = TWIN_REFUSED
+            elif isinstance(write, Batch) and rejection.code not in ABOUT_SAMPLES:
+                self._causes[write.twin_id, write.series] = cause
 
     async def _note_late(self, late: Sequence[tuple[Change, str]]) -> None:
         for change, path in late:
@@ -414,4 +414,8 @@ def _ordered_parts(writes: _Transaction, by_twin: bool) -> set[Hashable]:
     """Returns its samples' twins, or else the hours at both ends, which alone another can share."""
     if by_twin:
         return {write.twin_id for write in writes if isinstance(write, Batch)}
-    return {(it.twin_id, hour_of(it)) for it in (writes[0], writes[-1]) if isinstance(it, Batch)}
+    return {
+        (write.twin_id, hour_of(write))
+        for write in (writes[0], writes[-1])
+        if isinstance(write, Batch)
+    }

@@ -41,7 +41,7 @@ class Problems:
 
     def grouped(self) -> tuple[ImportProblem, ...]:
         """Returns the groups, the largest first."""
-        causes = sorted(self._counts, key=lambda it: (it == TWIN_REFUSED, -self._counts[it]))
+        causes = sorted(self._counts, key=lambda code: (code == TWIN_REFUSED, -self._counts[code]))
         return tuple(
             ImportProblem(cause, self._counts[cause], self._examples[cause], code_of(cause))
             for cause in causes

@@ -163,7 +163,10 @@ class Importer:
             return True  # a segment changes no twin's version
         note = counter(self.progress, "Looking for changes", len(twin_ids))
         current = await existing_twins(self.reads, twin_ids, (), note)
-        return any(it not in current or current[it].version != known[it].version for it in twin_ids)
+        return any(
+            twin_id not in current or current[twin_id].version != known[twin_id].version
+            for twin_id in twin_ids
+        )
 
     async def _has_rules(self) -> bool:
         """Returns whether the ledger has any rule, by one node's word: it only sets the pace."""

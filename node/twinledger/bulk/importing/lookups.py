@@ -104,7 +104,9 @@ class ModelLibrary:
     async def load(self, model_ids: Iterable[str], timeout_seconds: float | None) -> None:
         """Reads the registered ones among some models, and all that any model needs."""
         needed = chain.from_iterable(read_model(model).needs for model in self._models.values())
-        wanted = {each for each in (*model_ids, *needed) if each.startswith(CHECKED_PREFIX)}
+        wanted = {
+            model_id for model_id in (*model_ids, *needed) if model_id.startswith(CHECKED_PREFIX)
+        }
         missing = sorted(wanted - self._models.keys())
         records = await with_needed(self._reads, missing, timeout_seconds) if missing else {}
         self._models |= {model_id: record.model for model_id, record in records.items()}

@@ -91,7 +91,12 @@ def renames(
             *reversed([match.start() for match in _BEFORE_A_UNIT.finditer(header)]),
         ]
         starts = (header[:end].strip() for end in ends)
-        guesses = (it for start in starts for it in (start, known.get(_letters(start))) if it)
+        guesses = (
+            candidate
+            for start in starts
+            for candidate in (start, known.get(_letters(start)))
+            if candidate
+        )
         if name := next(
             (guess for guess in guesses if is_defined(model, slot, above + guess)), None
         ):

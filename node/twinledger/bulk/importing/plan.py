@@ -340,7 +340,7 @@ class ImportPlan:
 
     def to_json(self) -> Any:
         """Returns its JSON form."""
-        names = (each.name for each in fields(self) if each.repr)
+        names = (attribute.name for attribute in fields(self) if attribute.repr)
         return {name: getattr(self, name) for name in names}
 
     def __str__(self) -> str:
@@ -404,7 +404,8 @@ def _section(heading: str, problems: tuple[ImportProblem | ImportLines, ...]) ->
         yield heading
         yield from (f"  {problem}" for problem in problems[:_SHOWN_MAX])
     if rest := problems[_SHOWN_MAX:]:
-        yield f"  {sum(each.count for each in rest):,} more, of {plural(len(rest), 'other cause')}"
+        count = sum(problem.count for problem in rest)
+        yield f"  {count:,} more, of {plural(len(rest), 'other cause')}"
 
 
 def _summary(problems: tuple[ImportProblem, ...]) -> str:

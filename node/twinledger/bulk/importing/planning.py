@@ -347,11 +347,11 @@ class Planner:
         """Returns the models to register. Where an id is taken, the ledger's model counts."""
         if not models:
             return []
-        registered = await self._reads.models([each.id for each in models], self._seconds)
-        new = [each for each in models if each.id not in registered]
+        registered = await self._reads.models([model.id for model in models], self._seconds)
+        new = [model for model in models if model.id not in registered]
         comparison.library.add(new)
         comparison.new["models"] = len(new)
-        for model in (each for each in models if each.id in registered):
+        for model in (model for model in models if model.id in registered):
             if (known := registered[model.id].model) == model:
                 comparison.present["models"] += 1
                 continue
@@ -367,7 +367,7 @@ class Planner:
         if new:
             member = names.member_of(self._writer.sender.signer().identity)
             try:
-                require_namespaces(agreed, member, [each.id for each in new])
+                require_namespaces(agreed, member, [model.id for model in new])
             except LedgerError as error:  # the rest of the plan is worth seeing before a vote
                 comparison.denial = error.detail
         return new
@@ -378,7 +378,9 @@ class Planner:
         wanted = [(series.twin_id, series.position, model) for series in staging.series.values()]
         creates = self._request.choices.create_missing
         for (source, _, target), position in staging.relationships.items():
-            ends = (it for it in (source, target) if creates or it in staging.stand_ins)
+            ends = (
+                twin_id for twin_id in (source, target) if creates or twin_id in staging.stand_ins
+            )
             wanted += ((end, position, "") for end in ends)
         implied: dict[str, list[TwinEntry]] = {}
         for twin_id, position, its_model in wanted:
@@ -414,7 +416,7 @@ class Planner:
             if twin_entry.has_stored_model
         }
         free = labels if "*" in self._request.labels else {*self._request.labels, *stored}
-        new_ids = [each.id for each in models]
+        new_ids = [model.id for model in models]
         names = await self._writer.planner.resolver.names(labels - free, new_ids=new_ids)
         model_ids = {}
         for label in sorted(labels):
@@ -453,7 +455,7 @@ def _models_of(
 
 def _has_properties(comparison: Comparison) -> bool:
     """Returns whether the files have values other than samples."""
-    entries = (entry for each in comparison.staging.twins.values() for entry in each)
+    entries = (entry for entries in comparison.staging.twins.values() for entry in entries)
     return bool(comparison.staging.described) or any(
         entry.reported or entry.desired for entry in entries
     )

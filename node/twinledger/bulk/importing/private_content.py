@@ -118,8 +118,8 @@ class ContentComparison:
             return TWIN_REFUSED
         if comparison.is_retired(entry.twin):
             return _RETIRED
-        public = (f"{each.section}/{each.path}" for each in (twin.properties if twin else ()))
-        if any(overlap(entry.path, each) for each in public):
+        public = (f"{stored.section}/{stored.path}" for stored in (twin.properties if twin else ()))
+        if any(overlap(entry.path, public_path) for public_path in public):
             return _IS_PUBLIC
         if not is_file(entry.path) and (model := comparison.model_of(entry.twin)):
             section, _, path = entry.path.partition("/")

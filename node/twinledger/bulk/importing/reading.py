@@ -42,8 +42,8 @@ def read_sources(
         parts = SharedParts()
         renames = SensorRenames()
         checked: dict[CheckedSource, Options] = {}
-        for each in sources:
-            source, own = each if isinstance(each, SourceWithOptions) else (each, options)
+        for given in sources:
+            source, own = given if isinstance(given, SourceWithOptions) else (given, options)
             opened = copies.enter_context(opened_source(source))
             read = partial(_until, is_cancelled, opened, profile_zone)
             checked[CheckedSource(source, read, sensors, parts)] = own

@@ -33,7 +33,7 @@ def write_refusals(path: Path, refusals: Iterable[Refusal]) -> None:
             writer.writerow(_HEADER)
             for (name, line), cause, detail, cells, *_ in refusals:
                 # After a semicolon, an option's dashes would count as a formula.
-                words = [each.replace("; --", ": --") for each in (cause, detail)]
+                words = [text.replace("; --", ": --") for text in (cause, detail)]
                 writer.writerow(map(_as_text, (name, str(line or ""), *words, *cells)))
 
 

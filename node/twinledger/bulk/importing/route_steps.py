@@ -53,7 +53,7 @@ def completed(step: Write, twin: Twin | None, comparison: Comparison) -> Write:
             elif key not in values:
                 migration.changes.insert(0, delete_property(held.path, held.section))
     migration.properties.extend(sorted(values))
-    migration.value_bytes = sum(len(encode(each)) for each in values.values())
+    migration.value_bytes = sum(len(encode(value)) for value in values.values())
     cost = Cost.of(operation, comparison.limits)
     return step._replace(operation=operation.SerializeToString(), cost=cost)
 
@@ -71,10 +71,12 @@ def trials(comparison: Comparison) -> Iterator[list[Write | Batch]]:
             twin = whole(comparison.existing.get(step.twins[0]))
             path = paths[step.twins[0]]
             path.append(completed(step, twin and _left_by(path, twin), comparison))
-        own = [paths[each.twins[0]] for each in steps]
+        own = [paths[step.twins[0]] for step in steps]
         room = Room.of(limits, per_block=PER_BLOCK)
         longest = max(map(len, own), default=1)
-        items = ((each[0].twins[0], total(it.cost for it in each), each) for each in own)
+        items = (
+            (writes[0].twins[0], total(write.cost for write in writes), writes) for writes in own
+        )
         for group in room._replace(operations=room.operations // longest).pack(items):
             yield [*chain(*group)]
         if stage == PRESENT:
@@ -82,7 +84,7 @@ def trials(comparison: Comparison) -> Iterator[list[Write | Batch]]:
         packer = SamplePacker(comparison.staging, limits, stage)
         if samples := next(packer.transactions(in_turns=False), None):
             twin_ids = sorted({sample.twin_id for sample in samples})
-            yield [*(it for twin_id in twin_ids for it in paths[twin_id]), *samples]
+            yield [*(path for twin_id in twin_ids for path in paths[twin_id]), *samples]
         last = {
             (batch.twin_id, batch.series): _last_sample(batch, comparison)
             for batch in chain.from_iterable(packer.stretches())
@@ -103,7 +105,7 @@ def _left_by(path: list[Write], twin: Twin) -> Twin:
         for change in write.message().migrate_twin.changes
         if change.delete
     }
-    left = (it for it in twin.properties if f"{it.section}/{it.path}" not in gone)
+    left = (stored for stored in twin.properties if f"{stored.section}/{stored.path}" not in gone)
     return replace(twin, properties=tuple(left))
 
 

@@ -71,7 +71,7 @@ class Route:
         known = self._hours.get(series, {}).get(hour.times_us[0] // HOUR_US, PRESENT)
         if isinstance(known, int):
             return [known] * len(hour.lines)
-        return [known[each] for each in zip(hour.files, hour.lines, strict=True)]
+        return [known[position] for position in zip(hour.files, hour.lines, strict=True)]
 
     def earlier(self) -> Iterator[int]:
         """Yields the stages that have any samples, some of them repeatedly."""

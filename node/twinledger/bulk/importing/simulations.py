@@ -80,7 +80,7 @@ class Simulations:
             transactions_of(islice(comparison.firsts, _TRIED_MAX), limits),
             transactions_of(islice(creations, _TRIED_MAX), limits),
             transactions_of(islice(changes, _TRIED_MAX), limits),
-            packer.packed(each for each in firsts.values() if each[0].twin_id not in is_new),
+            packer.packed(runs for runs in firsts.values() if runs[0].twin_id not in is_new),
         ]
         for phase in phases:
             writes = next(phase, ())

@@ -56,7 +56,10 @@ class Spool:
         """Returns the first and the last time of a staged series."""
         rows = self._database.execute("SELECT content FROM staged WHERE series = ?", (series,))
         ends = [
-            end(times_us) for (it,) in rows for times_us in _loaded(it)[:1] for end in (min, max)
+            end(times_us)
+            for (blob,) in rows
+            for times_us in _loaded(blob)[:1]
+            for end in (min, max)
         ]
         return min(ends), max(ends)
 
@@ -76,7 +79,8 @@ class Spool:
                 if as_written and cells and len(texts := cells.split("\0")) == len(parts[1]):
                     pairs = zip(parts[1], map(str.strip, texts), strict=True)
                     parts[1] = [
-                        text if text and isinstance(it, int | float) else it for it, text in pairs
+                        text if text and isinstance(value, int | float) else value
+                        for value, text in pairs
                     ]
                 for column, part in zip(hour, parts, strict=True):
                     column.extend(part)

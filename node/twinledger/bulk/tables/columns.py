@@ -34,7 +34,7 @@ class Columns:
         self._mapping = mapping
         self._doubts = doubts
         self.free = dict.fromkeys(range(len(table.header)))
-        self.ignored = ignored = [self.take(each, "--ignore") for each in mapping.ignore]
+        self.ignored = ignored = [self.take(reference, "--ignore") for reference in mapping.ignore]
         self.notes = [f"columns left out: {table.labels(ignored)}"] if ignored else []
         self._names: dict[int, str] = {}
         self._cells: dict[int, list[str]] = {}
@@ -73,7 +73,7 @@ class Columns:
     def take_usual(self, *names: str) -> int | None:
         """Returns the free column with the first of these headers that there is."""
         for name in names:
-            matches = [each for each in self.free if folded(self._table.header[each]) == name]
+            matches = [index for index in self.free if folded(self._table.header[index]) == name]
             if len(matches) == 1:
                 del self.free[matches[0]]
                 return matches[0]
@@ -114,7 +114,7 @@ class Columns:
         header = self._table.header
         seen = {""}
         changed = []
-        for index, name in names.items() if any(header[it] for it in names) else ():
+        for index, name in names.items() if any(header[index] for index in names) else ():
             if name in seen and name == header[index] and index not in self._names:
                 names[index] = f"{name} column {index + 1}".lstrip()
                 changed.append(quoted(names[index]))
@@ -159,7 +159,7 @@ class Columns:
         if index not in self._cells:
             columns = self._first.columns
             texts = map(written, columns[index][: min(HEAD_ROWS, 50_000 // len(columns))])
-            gaps = GAPS_AMONG_NUMBERS | {each.strip().lower() for each in self._mapping.gap}
+            gaps = GAPS_AMONG_NUMBERS | {gap_mark.strip().lower() for gap_mark in self._mapping.gap}
             self._cells[index] = [text for text in texts if text.lower() not in gaps]
         return self._cells[index]
 

@@ -88,7 +88,7 @@ class Combination:
     ) -> None:
         """Files continue each other if their times do, and their names differ only in dates."""
         kind = self._kind
-        spans = sorted((*it, key) for key, it in by_table.items())
+        spans = sorted((*span, key) for key, span in by_table.items())
         for earlier, later in pairwise(spans):
             is_one_name = _undated(*earlier).lower() == _undated(*later).lower()
             if kind == "table" and is_one_name and _continues(earlier, later):
@@ -135,7 +135,7 @@ def check_only_one(name: str, kind: str, tables: Iterable[str], reason: str = ""
     """Raises FILE_AMBIGUOUS if there are several tables."""
     if len(names := list(tables)) > 1:
         problem = f"it has the {kind}s {listed(map(argument, names))}{reason}"
-        answers = only_answers(kind, ([it] for it in names))
+        answers = only_answers(kind, ([name] for name in names))
         raise ambiguity([FileQuestion.of((name, 0), problem, f"add --{kind} NAME", answers)])
 
 
@@ -161,7 +161,9 @@ def _continues(earlier: tuple[int, int, str], later: tuple[int, int, str]) -> bo
 
 def _undated(first_us: int, last_us: int, member: str) -> str:
     """Returns a name without dates near these times. Other numbers may be those of sensors."""
-    years = {1970 + each // _YEAR_US + step for each in (first_us, last_us) for step in (-1, 0, 1)}
+    years = {
+        1970 + time_us // _YEAR_US + step for time_us in (first_us, last_us) for step in (-1, 0, 1)
+    }
     pattern = _DATE.replace("YEAR", f"(?:{'|'.join(map(str, sorted(years)))})")
     # A whole date may be that of the export, but a bare year must be one of the data.
     margin_us = _YEAR_US // 100
@@ -169,5 +171,5 @@ def _undated(first_us: int, last_us: int, member: str) -> str:
     others = {str(year) for year in years if year not in own}
     # In tank-03-2026, 03 is the tank's number unless the data is of March.
     middle = Timestamp((first_us + last_us) // 2).isoformat()
-    others.update(it for it in re.findall(r"\d\d[-_.]\d{4}", member) if it[:2] != middle[5:7])
+    others.update(date for date in re.findall(r"\d\d[-_.]\d{4}", member) if date[:2] != middle[5:7])
     return re.sub(pattern, lambda match: match[0] if match[0] in others else "", _stem(member))

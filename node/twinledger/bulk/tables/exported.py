@@ -86,13 +86,16 @@ def _read_folder(path: Path, name: str) -> Iterator[Record] | None:
         raw = file.read(_DESCRIPTION_BYTES_MAX)
     try:
         about = json.loads(raw)
-        left_out = [(it["what"], it["number"], it["why"]) for it in about["left_out"]]
+        left_out = [
+            (omission["what"], omission["number"], omission["why"])
+            for omission in about["left_out"]
+        ]
         origin = _origin(name, about["chain_id"], about["height"], left_out)
     except ValueError, LookupError, TypeError, RecursionError:
         return None
 
     def tables() -> Iterator[Table]:
-        for file in (path / f"{each}.csv" for each in _TABLES):
+        for file in (path / f"{name}.csv" for name in _TABLES):
             with errors_naming(file, Code.FILE_UNREADABLE):
                 if not paths.is_file(file):
                     continue
@@ -106,7 +109,7 @@ def _read_workbook(path: Path, name: str, sheet: str | None) -> Iterator[Record]
     if not zipfile.is_zipfile(path) or not _has_exported_sheets(path, name):
         return None
     book = Workbook(path, name)
-    sheets = [each for each in book.sheets if _SHEET.fullmatch(each) and sheet in (None, each)]
+    sheets = [name for name in book.sheets if _SHEET.fullmatch(name) and sheet in (None, name)]
     rows = [cells[:3] for _, cells in book.rows("about")] if "about" in book.sheets else []
     if not sheets or rows[:1] != [["item", "value", "remark"]]:
         return None
@@ -118,9 +121,9 @@ def _read_workbook(path: Path, name: str, sheet: str | None) -> Iterator[Record]
     ]
     origin = _origin(name, items.get("chain_id"), items.get("height"), left_out)
     origin.append(Note(f"{name}: a sheet keeps 2.0 as 2; CSV and archives keep the difference"))
-    if others := [each for each in book.sheets if each not in (*sheets, "about")]:
+    if others := [name for name in book.sheets if name not in (*sheets, "about")]:
         origin.append(Note(f"{name}: sheets left out: {listed(map(argument, others))}"))
-    return chain(origin, chain.from_iterable(_records(book.table(each)) for each in sheets))
+    return chain(origin, chain.from_iterable(_records(book.table(name)) for name in sheets))
 
 
 def _has_exported_sheets(path: Path, name: str) -> bool:
@@ -130,7 +133,7 @@ def _has_exported_sheets(path: Path, name: str) -> bool:
             return False
         with package.open("xl/workbook.xml") as stream:
             text = stream.read(_DESCRIPTION_BYTES_MAX)
-    return all(b'name="%s"' % each in text for each in (b"twins", b"relationships", b"about"))
+    return all(b'name="%s"' % name in text for name in (b"twins", b"relationships", b"about"))
 
 
 def _origin(

@@ -170,7 +170,7 @@ class TableMapping:
         Renames of sensors alone are added, or the columns would lose their saved names.
         """
         if not other.without_sensor_renames().rename:
-            earlier = (it for it in self.rename if it not in other.rename)
+            earlier = (rename for rename in self.rename if rename not in other.rename)
             other = replace(other, rename=(*earlier, *other.rename))
         return replace(self, **other.given())
 
@@ -181,17 +181,19 @@ class TableMapping:
 
     def without_sensor_renames(self) -> "TableMapping":
         """Returns the options for the reader of one table."""
-        others = (it for it in self.rename if self.id or not _SENSOR_RENAME.fullmatch(it))
+        others = (
+            rename for rename in self.rename if self.id or not _SENSOR_RENAME.fullmatch(rename)
+        )
         return replace(self, rename=(*others,))
 
     def units(self, option: str = "unit") -> dict[str, str]:
         """Returns the units of `unit` or `convert` by column or series, or raises BAD_REQUEST."""
         units = {}
-        for each in getattr(self, option):
-            name, _, unit = map(str.strip, each.rpartition("="))
+        for text in getattr(self, option):
+            name, _, unit = map(str.strip, text.rpartition("="))
             if not (name and unit_names.read_unit(unit)):
                 detail = f"--{option} takes COL=UNIT with a unit such as °F or bar"
-                raise LedgerError(Code.BAD_REQUEST, f"{detail}, not {excerpt(each)}")
+                raise LedgerError(Code.BAD_REQUEST, f"{detail}, not {excerpt(text)}")
             units[name] = unit
         return units
 
@@ -214,7 +216,7 @@ TABLE_OPTIONS: Final = frozenset(_DEFAULTS)
 def _converted(key: str, value: object) -> Any:
     if key in REPEATABLE:
         if isinstance(value, Mapping) and key in ("column", "relate", "rename", "unit", "convert"):
-            return tuple(f"{_text(key, left)}={_text(key, it)}" for left, it in value.items())
+            return tuple(f"{_text(key, left)}={_text(key, right)}" for left, right in value.items())
         items = value if isinstance(value, list | tuple | set | frozenset) else [value]
         return tuple(_text(key, item) for item in items)
     if key == "strip_units":

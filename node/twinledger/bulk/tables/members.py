@@ -98,9 +98,11 @@ class Members:
             if (count := count + len(below) + len(names)) > MEMBERS_MAX:
                 detail = f"{self._name} holds more than {MEMBERS_MAX:,} files"
                 raise LedgerError(Code.FILE_TOO_LARGE, detail)
-            skipped = {it for it in below if is_of_a_tool(it) or Path(folder, it).is_symlink()}
+            skipped = {
+                name for name in below if is_of_a_tool(name) or Path(folder, name).is_symlink()
+            }
             below[:] = sorted(set(below) - skipped)
-            for path in (Path(folder, each) for each in sorted([*names, *skipped])):
+            for path in (Path(folder, name) for name in sorted([*names, *skipped])):
                 member = path.relative_to(top).as_posix()
                 if path.is_file() if path.is_symlink() else paths.is_file(path):
                     self._scratch.packed_bytes += path.stat().st_size
@@ -122,13 +124,13 @@ class Members:
             yield from self._unpacked(self._scratch.decompress(path, name), member, depth + 1)
         elif form is FileKind.PACKAGE:
             with closing(self._scratch.unpack(path, name)) as files:
-                copies = [(str(PurePosixPath(member, it)), copy) for it, copy in files]
+                copies = [(str(PurePosixPath(member, name)), copy) for name, copy in files]
             for inner, copy in copies:
                 yield from self._unpacked(copy, inner, depth + 1)
         else:
             if form in (FileKind.XLSX, FileKind.ODS):
                 with open_zip(path, name) as package:
-                    self._scratch.count(sum(each.file_size for each in package.infolist()))
+                    self._scratch.count(sum(member.file_size for member in package.infolist()))
             yield Member(member, path, form)
 
     def _choose(self) -> None:
@@ -141,7 +143,7 @@ class Members:
         if self._patterns and "" not in names:
             self._choose_named(list(names))
             return
-        if {"manifest.json", "twins.jsonl"} <= {PurePosixPath(each).name for each in names}:
+        if {"manifest.json", "twins.jsonl"} <= {PurePosixPath(name).name for name in names}:
             detail = f"{self._name} holds an archive of twinledger; import that on its own"
             raise LedgerError(Code.FILE_UNREADABLE, f"{detail}, as the export wrote it")
         others = (table for table in self.tables if not isinstance(table.format, Unread))
@@ -161,7 +163,9 @@ class Members:
         chosen: set[str] = set()
         for pattern in self._patterns:
             matches = [name for name in names if name == pattern] or [
-                it for it in names if fnmatchcase(it, pattern) or fnmatchcase(it, f"*/{pattern}")
+                name
+                for name in names
+                if fnmatchcase(name, pattern) or fnmatchcase(name, f"*/{pattern}")
             ]
             if not matches:
                 detail = f"{self._name} has no file {quoted(pattern)} for --table; it has"

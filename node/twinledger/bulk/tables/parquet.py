@@ -97,7 +97,7 @@ def open_arrow(content: Any, name: str) -> Table:
 
 
 def _check_size(name: str, metadata: Any, fixed_bytes: int, file_bytes: int) -> None:
-    groups = [metadata.row_group(each) for each in range(metadata.num_row_groups)]
+    groups = [metadata.row_group(index) for index in range(metadata.num_row_groups)]
     rows = max(metadata.num_rows, sum(group.num_rows for group in groups))
     # Not by column: pyarrow aborts the process when it describes a damaged one.
     unpacked_bytes = max(sum(group.total_byte_size for group in groups), rows * fixed_bytes)
@@ -115,7 +115,7 @@ def _is_flat(kind: Any) -> bool:
 
 
 def _table(name: str, schema: Any, batches: Callable[[list[str], int], Iterable[Any]]) -> Table:
-    names = [each.name for each in schema if _is_flat(each.type)]
+    names = [column.name for column in schema if _is_flat(column.type)]
     if not names:
         raise LedgerError(Code.FILE_UNREADABLE, f"{name} has no column of plain values")
 
@@ -130,10 +130,10 @@ def _table(name: str, schema: Any, batches: Callable[[list[str], int], Iterable[
                 yield Block(range(line, line + batch.num_rows), list(map(_cells, batch.columns)))
                 line += batch.num_rows
 
-    table = Table(name, [each.strip() for each in names], blocks, has_typed_columns=True)
-    if nested := [argument(each.name) for each in schema if not _is_flat(each.type)]:
+    table = Table(name, [name.strip() for name in names], blocks, has_typed_columns=True)
+    if nested := [argument(column.name) for column in schema if not _is_flat(column.type)]:
         table.notes.append(f"columns of lists or structures are left out: {listed(nested)}")
-    if narrow := [argument(each.name) for each in schema if each.type == pa.float32()]:
+    if narrow := [argument(column.name) for column in schema if column.type == pa.float32()]:
         table.notes.append(f"32-bit numbers are read as they are printed: {listed(narrow)}")
     return table
 
@@ -157,12 +157,12 @@ def _cells(column: Any) -> list[Any]:
         )
     elif pa.types.is_duration(kind):
         column = pa.array(
-            [None if each is None else str(each) for each in column.to_pylist()], pa.string()
+            [None if value is None else str(value) for value in column.to_pylist()], pa.string()
         )
     elif pa.types.is_temporal(kind):
         column = column.cast(pa.string())
     elif pa.types.is_decimal(kind) and kind.scale <= 0:
-        return ["" if each is None else int(each) for each in column.to_pylist()]
+        return ["" if value is None else int(value) for value in column.to_pylist()]
     elif pa.types.is_decimal(kind) or kind in (pa.float32(), pa.float16()):
         # Widening 73.9 directly would give 73.9000015258789.
         column = column.cast(pa.string()).cast(pa.float64())

@@ -41,7 +41,7 @@ def is_quantity(header: str) -> bool:
 
 def summed_columns(table: Table, mapping: TableMapping) -> list[int]:
     """Returns the columns that --sum names."""
-    return [table.index(each, "--sum") for each in mapping.sum if each != "none"]
+    return [table.index(reference, "--sum") for reference in mapping.sum if reference != "none"]
 
 
 class Quantities:
@@ -60,7 +60,7 @@ class Quantities:
         columns = summed_columns(table, mapping)
         self._adds = bool(columns)
         if not mapping.sum:
-            columns = [it for it in names if is_quantity(table.header[it])]
+            columns = [index for index in names if is_quantity(table.header[index])]
         if others := [column for column in columns if column not in names]:
             detail = f"{table.name}: --sum names {table.labels(others)}, which is not imported"
             raise LedgerError(Code.BAD_REQUEST, detail)
@@ -68,7 +68,7 @@ class Quantities:
         words = map(folded, (*table.header, *(name for name, _ in relations)))
         self._is_parts_list = any(map(_OF_PARTS_LISTS.search, words))
         # Any other register repeats a twin's row only to name a further target.
-        self._targets = [] if self._is_parts_list else [each for _, each in relations]
+        self._targets = [] if self._is_parts_list else [index for _, index in relations]
 
     def settled(self, read: Callable[[], Iterator[Record]]) -> Iterator[Record]:
         """Returns the records that `read` yields. With --sum, each has the total of its rows."""
@@ -110,8 +110,8 @@ class Quantities:
             index
             for index, header in enumerate(self._table.header)
             if _UNIT.fullmatch(folded(header))
-            or (index - 1 in summed and any(written(it) in _MEASURES for it in cells[index]))
-            if any(it and kind_of(it) is Kind.WORD for it in cells[index])
+            or (index - 1 in summed and any(written(cell) in _MEASURES for cell in cells[index]))
+            if any(cell and kind_of(cell) is Kind.WORD for cell in cells[index])
         ]
 
     def _ask(self, key: _Key, first: int, line: int) -> None:
@@ -184,19 +184,21 @@ def counted_parts(
     if {*mapping.sum} == {"none"}:
         return []
     names, values = _names_and_values(record)
-    renamed = (each.rpartition("=") for each in (*mapping.column, *mapping.rename))
+    renamed = (option.rpartition("=") for option in (*mapping.column, *mapping.rename))
     headers = {new: old for old, _, new in renamed if old}
-    numbers = {key: headers.get(key, key) for key, it in values.items() if type(it) in (int, float)}
+    numbers = {
+        key: headers.get(key, key) for key, value in values.items() if type(value) in (int, float)
+    }
     if mapping.sum:
         summed = {*map(folded, mapping.sum)}
         by_number = any(map(str.isdecimal, (*summed, *headers.values())))
-        keys = [key for key, it in numbers.items() if by_number or folded(it) in summed]
+        keys = [key for key, header in numbers.items() if by_number or folded(header) in summed]
     else:
-        keys = [key for key, it in numbers.items() if is_quantity(it)]
+        keys = [key for key, header in numbers.items() if is_quantity(header)]
         words = map(folded, (*numbers.values(), *values, mapping.id or "", *mapping.relate))
         if keys and isinstance(record, TwinEntry) and not any(map(_OF_PARTS_LISTS.search, words)):
             return []
-    return [((names, it), values[it]) for it in keys]
+    return [((names, key), values[key]) for key in keys]
 
 
 def _names_and_values(

@@ -66,10 +66,13 @@ def _read_sheets(path: Path, name: str, mapping: TableMapping) -> Iterator[Recor
             for sheet in book.possible_registers(mapping):
                 ask_for_names(partial(book.table, sheet), mapping)
             chosen = [book.chosen(None, book.filled)]
-    readers = {it: partial(_read, partial(book.table, it), path, name) for it in chosen}
+    readers = {
+        sheet_name: partial(_read, partial(book.table, sheet_name), path, name)
+        for sheet_name in chosen
+    }
     shared = replace(mapping, combine=None)
     yield from combining.Combination(name, "sheet", readers, shared).records(mapping.combine)
-    if others := [each for each in book.filled if each not in readers]:
+    if others := [sheet_name for sheet_name in book.filled if sheet_name not in readers]:
         yield Note(f"{name}: sheets left out: {listed(map(argument, others))}")
 
 
@@ -139,10 +142,17 @@ def _records(table: Table, mapping: TableMapping) -> Iterator[Record]:
         return parts.read_parts(table, mapping, _records)
     given = mapping.given()
     of_samples, of_registers, of_relationships = (
-        [f"--{each.replace('_', '-')}" for each in mapping.only_for(kind)]
+        [f"--{option.replace('_', '-')}" for option in mapping.only_for(kind)]
         for kind in ("samples", "registers", "relationships")
     )
-    if len(kinds := [it[0] for it in (of_samples, of_registers, of_relationships) if it]) > 1:
+    if (
+        len(
+            kinds := [
+                options[0] for options in (of_samples, of_registers, of_relationships) if options
+            ]
+        )
+        > 1
+    ):
         detail = f"{' and '.join(kinds)} are for different kinds of table; import each on its own"
         raise LedgerError(Code.BAD_REQUEST, detail)
     if (records := _exported(table, set(given))) is not None:

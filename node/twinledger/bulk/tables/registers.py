@@ -83,7 +83,7 @@ class _Names:
 
     def __init__(self, table: Table, mapping: TableMapping, doubts: Doubts) -> None:
         self._table, self._doubts = table, doubts
-        self._gaps = _NO_NAMES | {each.strip().lower() for each in mapping.gap}
+        self._gaps = _NO_NAMES | {gap_mark.strip().lower() for gap_mark in mapping.gap}
         self._split = "\n" if mapping.split in ("newline", "\\n") else mapping.split
         self.known: set[str] = set()
         """The table's own twins whose names look like lists."""
@@ -124,7 +124,7 @@ class RegisterReader:
         self._id = columns.take(id_column, "--id")
         self._model = columns.take_optional(mapping.model_column, "--model-column")
         self._models: set[str] = set()
-        self._relations = [_relation(columns, each) for each in mapping.relate]
+        self._relations = [_relation(columns, option) for option in mapping.relate]
         self._names = _Names(table, mapping, doubts)
         names = columns.take_rest(columns.take_chosen())
         columns.check_names(names)
@@ -147,11 +147,11 @@ class RegisterReader:
         self._doubts.stop_if_any()
         yield from table.summary(self._properties.reader.remarks)
         for example, reported in examples:
-            values = [f"{key} = {value_label(it, 200)}" for key, it in reported.items()]
+            values = [f"{key} = {value_label(value, 200)}" for key, value in reported.items()]
             text = printable("   ".join(filter(None, (example.id, example.model, *values))), 200)
             yield Note(f"line {example.position.line} is read as   {text}")
-        for each in (*table.notes, *self._columns.notes, *self._properties.reader.notes):
-            yield table.note(each)
+        for note in (*table.notes, *self._columns.notes, *self._properties.reader.notes):
+            yield table.note(note)
 
     def _blocks_of_twins(self) -> Iterator[Block]:
         for block in self._table.blocks():
@@ -205,8 +205,12 @@ class RegisterReader:
 
     def _twin(self, row: Row, values: dict[int, Any]) -> Iterator[Record]:
         table, (line, cells) = self._table, row
-        faults = {i: it.cause for i, it in values.items() if type(it) is Fault and it is not GAP}
-        for index in (self._model, *(each for _, each in self._relations)):
+        faults = {
+            i: value.cause
+            for i, value in values.items()
+            if type(value) is Fault and value is not GAP
+        }
+        for index in (self._model, *(index for _, index in self._relations)):
             text = "" if index is None else written(cells[index])
             if index is not None and SHEET_ERROR.fullmatch(text) and text not in self._mapping.gap:
                 faults[index] = ERROR_CELL
@@ -221,7 +225,7 @@ class RegisterReader:
             if self._model not in faults:
                 yield RefusedTwin(TwinEntry(position, twin, model, is_from_table=True))
             return
-        if markers := sum(it is GAP and bool(written(cells[i])) for i, it in values.items()):
+        if markers := sum(value is GAP and bool(written(cells[i])) for i, value in values.items()):
             yield Loss("cells that mark a missing value, such as N/A", markers)
         reported, texts = self._properties.named(values, cells)
         yield TwinEntry(
@@ -268,7 +272,11 @@ class _PropertyColumns:
         for index, name in self._names.items():
             if name in given and self._table.find(name) is None:  # a renamed column
                 rest[index] = given.pop(name)
-        return rest | {self._table.index(it, option): given[it] for it in given if self._names}
+        return rest | {
+            self._table.index(reference, option): given[reference]
+            for reference in given
+            if self._names
+        }
 
     def _subject(self, column: int) -> Subject:
         return Subject(self._table.reference(column), self._forced.get(column))
@@ -279,7 +287,7 @@ class _PropertyColumns:
 
     def read(self, block: Block) -> Iterator[dict[int, Any]]:
         """Yields the values of each row by column. A value may be a `Fault`."""
-        columns = {each: self._column(each, block.columns[each]) for each in self._names}
+        columns = {index: self._column(index, block.columns[index]) for index in self._names}
         for index, name in self._names.items():
             given = self._given_units.get(index)
             above = self._table.unit(index) or self._stated_units.get(index, "")
@@ -306,7 +314,7 @@ class _PropertyColumns:
             if isinstance(value, int | float)
             if (text := self.reader.digits(index, cells[index])) != str(value)
         }
-        return {self._names[i]: it for i, it in values.items() if it is not GAP}, texts
+        return {self._names[i]: value for i, value in values.items() if value is not GAP}, texts
 
 
 def _relation(columns: Columns, text: str) -> tuple[str, int]:
@@ -320,8 +328,10 @@ def _relation(columns: Columns, text: str) -> tuple[str, int]:
 def relationship_records(table: Table, mapping: TableMapping) -> Iterator[Record]:
     """Yields the records of a table with a relationship in each row."""
     doubts = Doubts(table.name)
-    named = (it for text in mapping.column for it in (text, text.partition("=")[0]))
-    is_meant = any(table.find(each) is not None for each in named)  # else for another file
+    named = (reference for text in mapping.column for reference in (text, text.partition("=")[0]))
+    is_meant = any(
+        table.find(reference) is not None for reference in named
+    )  # else for another file
     summed = map(table.reference, summed_columns(table, mapping))
     mapping = replace(mapping, column=(*summed, *(mapping.column if is_meant else ())))
     columns = Columns(table, first_block(table), mapping, doubts)
@@ -349,7 +359,8 @@ def relationship_records(table: Table, mapping: TableMapping) -> Iterator[Record
             position = Position(table.name, line)
             rest = (bool(values), described.units, spelled)
             yield from (
-                RelationshipEntry(position, start, name, it, values, *rest) for it in targets
+                RelationshipEntry(position, start, name, target, values, *rest)
+                for target in targets
             )
 
     def rows() -> Iterator[Record]:
@@ -371,10 +382,12 @@ def _column_of_names(table: Table, columns: Columns, doubts: Doubts) -> int | No
     if (index := columns.take_usual("relationship", "name")) is not None:
         return index
     answers = [FileAnswer("they all have one name", {"relationship": "NAME"}, blank="NAME")]
-    for each in columns.mostly(lambda it: kind_of(it) is Kind.WORD, columns.free)[:_ANSWERS_MAX]:
-        label = f"their names are in the column {table.label(each)}"
-        rank = 0 if _OF_NAMES.search(table.header[each]) else len(answers)
-        answers.insert(rank, FileAnswer(label, {"name_column": table.reference(each)}))
+    for column in columns.mostly(lambda cell: kind_of(cell) is Kind.WORD, columns.free)[
+        :_ANSWERS_MAX
+    ]:
+        label = f"their names are in the column {table.label(column)}"
+        rank = 0 if _OF_NAMES.search(table.header[column]) else len(answers)
+        answers.insert(rank, FileAnswer(label, {"name_column": table.reference(column)}))
     sentence = "the relationships have no name: add --name-column or --relationship"
     doubts.add(sentence, "name_column relationship", answers=answers)
     return None
@@ -394,7 +407,7 @@ def read_tags(table: Table) -> dict[str, tuple[str, str]]:
     Raises:
         LedgerError: FILE_UNREADABLE for a row that is incomplete or contradicts another.
     """
-    indexes = [table.index(each, "--tags") for each in ("tag", "twin", "series")]
+    indexes = [table.index(header, "--tags") for header in ("tag", "twin", "series")]
     tags: dict[str, tuple[str, str]] = {}
     for block in table.blocks():
         for refusal in table.misfits(block):
@@ -405,7 +418,8 @@ def read_tags(table: Table) -> dict[str, tuple[str, str]]:
             if not twin and not series:  # a tag that nobody wants
                 continue
             if any(
-                it.lower() in _NO_NAMES or SHEET_ERROR.fullmatch(it) for it in (tag, twin, series)
+                cell.lower() in _NO_NAMES or SHEET_ERROR.fullmatch(cell)
+                for cell in (tag, twin, series)
             ):
                 detail = f"{table.name}, line {line}: a tag, a twin or a series is missing"
                 raise LedgerError(Code.FILE_UNREADABLE, detail)

@@ -63,7 +63,7 @@ def holds_data(rows: Iterable[Sequence[object]], mapping: TableMapping) -> bool:
     key = folded(mapping.id or mapping.source_column or "")
     are_timed = []
     for row in islice(rows, _ROWS_EXAMINED):
-        cells = [text for each in row[:_COLUMNS_EXAMINED] if (text := str(each).strip())]
+        cells = [text for cell in row[:_COLUMNS_EXAMINED] if (text := str(cell).strip())]
         if key:
             if key.isdecimal() or key in map(folded, cells):
                 return True

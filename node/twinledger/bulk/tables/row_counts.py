@@ -26,7 +26,7 @@ def row_by_row(
         records = [*read(index)]
         fates[fate_of_row(records)] += 1
         yield from records
-    yield from (Tally(Item.ROWS, *each) for each in fates.items())
+    yield from (Tally(Item.ROWS, *fate_count) for fate_count in fates.items())
 
 
 class SampleRows:
@@ -56,5 +56,5 @@ class SampleRows:
                 unused[line], count = fate, count - 1
             else:
                 yield Tally(Item.READINGS, fate, width)
-        yield from (Tally(Item.ROWS, each) for each in unused.values())
+        yield from (Tally(Item.ROWS, fate) for fate in unused.values())
         yield Tally(Item.READINGS, Fate.READ, count * width)

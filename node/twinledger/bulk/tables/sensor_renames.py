@@ -99,7 +99,7 @@ class _Namer:
         bare = affixes.inside(series)
         combine = self._mapping.combine
         own, by_table = self._by_table(file, affixes, sensor, origin)
-        forms = [it for each in by_table for it in (*_with_sensor(each, bare, sensor), each)]
+        forms = [form for base in by_table for form in (*_with_sensor(base, bare, sensor), base)]
         forms = [own] if combine == "join" else forms
         for form in forms if self._rules else ():
             if new := self._rules.get(str(form)):
@@ -109,8 +109,8 @@ class _Namer:
             fallback = by_table[0] if combine else own
             own = with_sensor or (*_with_sensor(own, bare, sensor), fallback)[0]
             with_sensor = None
-        named = ((it.around(bare), it) for it in forms if it not in (own, affixes))
-        fuller = tuple(it for it in named if it[0] not in origin.headers)
+        named = ((form.around(bare), form) for form in forms if form not in (own, affixes))
+        fuller = tuple(candidate for candidate in named if candidate[0] not in origin.headers)
         return _Names(own.around(bare), own, self._former(own), fuller, with_sensor)
 
     def _with_table(
@@ -122,14 +122,19 @@ class _Namer:
         is_loose = file == self._path or file.startswith(f"{self._path}, sheet ")
         if is_loose and file != "<stdin>":
             label = table_label(PurePath(self._path).name, has_serial=bool(serial))
-        texts = [it and it + end for it, end in ((serial, "/"), (label, " "), (origin.sheet, " "))]
+        texts = [
+            text and text + end for text, end in ((serial, "/"), (label, " "), (origin.sheet, " "))
+        ]
         rest = affixes.before
         choices = list[tuple[str, ...]]()
         for text in texts:
             is_there = rest[:1] == (text,)
             choices.append((text,) if is_there or not text else (text, ""))
             rest = rest[is_there:]
-        forms = [affixes._replace(before=(*filter(None, it), *rest)) for it in product(*choices)]
+        forms = [
+            affixes._replace(before=(*filter(None, prefixes), *rest))
+            for prefixes in product(*choices)
+        ]
         if self._mapping.combine == "apart" and is_loose and label and rest == affixes.before:
             return forms[0] if self._mapping.sheet else affixes.with_prefix(texts[1]), forms
         return affixes, forms
@@ -141,8 +146,11 @@ class _Namer:
         forms = [
             Affixes((*compress(before, choice),), end) for choice in choices for end in (after, "")
         ]
-        forms += [NO_AFFIXES, *(self._rules[it] for it in map(str, forms) if it in self._rules)]
-        return tuple({str(it): it for it in forms if str(it) != str(affixes)}.values())
+        forms += [
+            NO_AFFIXES,
+            *(self._rules[text] for text in map(str, forms) if text in self._rules),
+        ]
+        return tuple({str(form): form for form in forms if str(form) != str(affixes)}.values())
 
 
 def _of_only_sensor(affixes: Affixes, bare: str, sensor: _Sensor, origin: Origin) -> Affixes | None:
@@ -159,10 +167,10 @@ def _with_sensor(affixes: Affixes, bare: str, sensor: _Sensor) -> list[Affixes]:
     cells = [f"{name}/" for header, name in sensor[:_FORMS_MAX] if header]
     return [
         affixes._replace(
-            before=(*affixes.before, *each),
-            groups=affixes.groups + len(each),
+            before=(*affixes.before, *prefixes),
+            groups=affixes.groups + len(prefixes),
             implied=bare if VALUE.fullmatch(words(bare)) else "",
         )
-        for each in (cells, *([cell] for cell in cells if cells[1:]))
-        if each
+        for prefixes in (cells, *([cell] for cell in cells if cells[1:]))
+        if prefixes
     ]

@@ -147,8 +147,8 @@ class TypeRules:
             # States such as "2nd stage" beside "off" are texts, but not "12 bar" beside a "Bad".
             are_codes = len(survey.units) > 1 and (words or self._style is Style.EXACT)
             are_codes = are_codes or any(
-                len(re.findall(r"\d", it)) > 1 and " " not in cell.strip()
-                for it, (_, cell) in survey.units.items()
+                len(re.findall(r"\d", unit)) > 1 and " " not in cell.strip()
+                for unit, (_, cell) in survey.units.items()
             )
             is_measured = all(map(_is_sure_unit, survey.units)) and self._style is Style.SAMPLES
             numbers = 0 if words >= numbers or (are_codes and not is_measured) else numbers
@@ -175,7 +175,7 @@ class TypeRules:
             return True
         if self._style is Style.REGISTER:
             # A property has no place for the currency of $5.
-            has_prefix = any(PREFIXED.fullmatch(it.strip()) for _, it in survey.units.values())
+            has_prefix = any(PREFIXED.fullmatch(cell.strip()) for _, cell in survey.units.values())
             return is_code or (has_prefix and not self._strips_units)
         return is_code and survey.begins_as_text and not survey.decimal_marks
 
@@ -222,12 +222,16 @@ class TypeRules:
         unit, (line, cell) = next(iter(survey.units.items()))
         text = f"--text {subject.label}".strip()
         as_text = FileAnswer("texts, kept as written", {"text": subject.name or "*"})
-        changes = {each: conversion(each, subject.unit or unit) for each in survey.units}
+        changes = {
+            cell_unit: conversion(cell_unit, subject.unit or unit) for cell_unit in survey.units
+        }
         is_whole = survey.with_unit == survey.counts[Kind.NUMBER]
         can_convert = None not in changes.values() and is_whole and len(changes) < _UNITS_KEPT
         if subject.unit and can_convert:
             return subject.unit
-        if others := [it for it in survey.units if conversion(it, unit) is not SAME]:
+        if others := [
+            cell_unit for cell_unit in survey.units if conversion(cell_unit, unit) is not SAME
+        ]:
             (line, other), choice = survey.units[others[0]], f"{subject.name or '*'}={unit}"
             advice = f"convert them in the file, or add {text}"
             answers = [as_text]
@@ -270,10 +274,12 @@ class TypeRules:
             return "."
         marks = marks_in_table | ({"."} if self._table.separator == "," else set())
         mark = next(iter(survey.decimal_marks), None)
-        for each, (line, cell) in survey.doubtful_marks.items():
+        for doubtful_mark, (line, cell) in survey.doubtful_marks.items():
             # Only a subject's own numbers show that a mark separates thousands.
-            is_decimal = mark is None and marks == {each} and cell.count(each) == 1
-            is_clear = is_decimal or (mark and (each in (mark, ",") or "." not in marks))
+            is_decimal = (
+                mark is None and marks == {doubtful_mark} and cell.count(doubtful_mark) == 1
+            )
+            is_clear = is_decimal or (mark and (doubtful_mark in (mark, ",") or "." not in marks))
             if not is_clear or (mark is None and len(survey.doubtful_marks) > 1):
                 sentence = f"the mark in {quoted(cell)} may separate decimals or thousands"
                 self._doubts.add(
@@ -282,7 +288,7 @@ class TypeRules:
                     topic="--decimal",
                     line=line,
                     answers=_mark_answers(
-                        cell, ".," if self._table.separator == "," else each + ".,"
+                        cell, ".," if self._table.separator == "," else doubtful_mark + ".,"
                     ),
                 )
         return mark or next(iter(survey.doubtful_marks), ".")

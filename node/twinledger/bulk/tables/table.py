@@ -114,8 +114,8 @@ class Table:
         Raises:
             LedgerError: FILE_AMBIGUOUS if several have this header.
         """
-        matches = [i for i, each in enumerate(self.header) if each == wanted] or [
-            i for i, each in enumerate(self.header) if each and folded(each) == folded(wanted)
+        matches = [i for i, header in enumerate(self.header) if header == wanted] or [
+            i for i, header in enumerate(self.header) if header and folded(header) == folded(wanted)
         ]
         if len(matches) > 1:
             numbers = listed(str(match + 1) for match in matches)
@@ -132,7 +132,7 @@ class Table:
         """Returns the only column with this unit or type, by which older commands may call it."""
         for row in self.below_header:
             cells = enumerate(map(str, row[: len(self.header)]))
-            matches = [i for i, each in cells if each and folded(each) == folded(wanted)]
+            matches = [i for i, cell in cells if cell and folded(cell) == folded(wanted)]
             if len(matches) == 1:
                 return matches[0]
         return None
@@ -164,7 +164,7 @@ class Table:
         below = [row[index] for row in self.units if index < len(row)]
         in_header = unit_in(self.header[index])
         known = filter(read_unit, below if is_mere_word(in_header) else [*below, in_header])
-        others = (it for it in below[:1] if _OTHER_UNIT.fullmatch(it) and may_be_unit(it))
+        others = (cell for cell in below[:1] if _OTHER_UNIT.fullmatch(cell) and may_be_unit(cell))
         unit = next(known, "") or next(others, in_header)
         return unit_under(self.header[index], unit)
 

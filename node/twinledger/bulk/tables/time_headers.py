@@ -82,7 +82,7 @@ def names_time(header: str) -> bool:
 def part_named(header: str) -> str:
     """Returns the part of a time that a header names, such as "year"; empty if none."""
     given = words(_QUALIFIER.sub("", header.lstrip("#([ "))).split()
-    return _PARTS.get("".join(it for it in given if it not in _FILLERS), "")
+    return _PARTS.get("".join(word for word in given if word not in _FILLERS), "")
 
 
 def fraction_digits(header: str) -> int:

@@ -128,7 +128,7 @@ class ValueReader:
         self._is_point_known = table.separator == ","
         self._strips_units = mapping.strip_units
         self._rules = TypeRules(table, style, doubts, self._mark, strips_units=mapping.strip_units)
-        self._own_gaps = {each.strip().lower() for each in mapping.gap}
+        self._own_gaps = {gap_mark.strip().lower() for gap_mark in mapping.gap}
         stated = {match[1] or match[2] for match in map(_STATED_GAP.search, table.titles) if match}
         self._own_gaps |= stated
         numerals = [
@@ -138,7 +138,9 @@ class ValueReader:
         self._quick_gaps = {"", "NaN", "nan", "NULL", *mapping.gap}
         self._formats: dict[Hashable, _ValueFormat] | None = None
         self.remarks: list[str] = ["decimal comma"] if self._mark == "," else []
-        self.notes: list[str] = [f"{it} marks a gap, as the titles say" for it in sorted(stated)]
+        self.notes: list[str] = [
+            f"{gap_mark} marks a gap, as the titles say" for gap_mark in sorted(stated)
+        ]
         self.has_nulls = False
         self.cell_units: dict[Hashable, str] = {}
 
@@ -158,7 +160,9 @@ class ValueReader:
         if form.kind is Kind.NUMBER and (result := self._numbers(cells, form.mark)):
             return result
         texts = {cell: self._value(cell, form) for cell in set(cells) if type(cell) is str}
-        return [texts[it] if type(it) is str else self._value(it, form) for it in cells], True
+        return [
+            texts[cell] if type(cell) is str else self._value(cell, form) for cell in cells
+        ], True
 
     def digits(self, key: Hashable, cell: Any) -> str:
         """Returns a cell that was read as it is written, but without a unit that was stripped."""
@@ -169,9 +173,9 @@ class ValueReader:
     def unit(self, key: Hashable, *beside: str) -> str:
         """Returns the unit of cells that were read: their own, or the first one beside them."""
         stated = [
-            it
-            for it in (self.cell_units.get(key), *beside)
-            if it and it.lower() not in GAPS_AMONG_NUMBERS and may_be_unit(it)
+            unit
+            for unit in (self.cell_units.get(key), *beside)
+            if unit and unit.lower() not in GAPS_AMONG_NUMBERS and may_be_unit(unit)
         ]
         unit = next(iter(stated), "")
         for other in stated[1:]:
@@ -305,9 +309,9 @@ class ValueReader:
         for key, lines, cells in self._cells():
             self._add(surveys.get(key) or surveys.setdefault(key, Survey()), lines, cells)
         subjects = {key: self._subject_of(key) for key in surveys}
-        kinds = {key: self._rules.kind(subjects[key], each) for key, each in surveys.items()}
-        numeric = {key: each for key, each in surveys.items() if kinds[key] is Kind.NUMBER}
-        marks = {mark for each in numeric.values() for mark in each.decimal_marks}
+        kinds = {key: self._rules.kind(subjects[key], survey) for key, survey in surveys.items()}
+        numeric = {key: survey for key, survey in surveys.items() if kinds[key] is Kind.NUMBER}
+        marks = {mark for survey in numeric.values() for mark in survey.decimal_marks}
         marks = marks or {*_MARK_IN_TITLE.findall("\n".join(self._table.titles))}
         formats = {
             key: _ValueFormat(kind, is_verbatim=subjects[key].forced is Kind.WORD)
@@ -330,7 +334,7 @@ class ValueReader:
             note = f"cells such as $5 or + 20.5 stay texts; {how} as numbers"
             self.notes.append(advising(note, "number strip_units", weight=Weight.NOTE))
         texts = dict.fromkeys(subjects[key].label for key in kinds if kinds[key] is Kind.WORD)
-        has_units = any(each.units for key, each in surveys.items() if kinds[key] is Kind.WORD)
+        has_units = any(survey.units for key, survey in surveys.items() if kinds[key] is Kind.WORD)
         if texts and (self._style is Style.SAMPLES or has_units):
             self.notes.append(
                 f"read as texts, which have no totals: {listed(texts) or 'all values'}"
@@ -338,7 +342,7 @@ class ValueReader:
         return formats
 
     def _add(self, survey: Survey, lines: Sequence[int], cells: Sequence[Any]) -> None:
-        filled = [each for each in cells if each not in self._quick_gaps]
+        filled = [cell for cell in cells if cell not in self._quick_gaps]
         if filled and not survey.counts:
             survey.begins_as_text = is_marked_as_text(filled[0])
         counts: Iterable[tuple[Any, int]]

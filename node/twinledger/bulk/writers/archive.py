@@ -241,8 +241,11 @@ def _twin_lines(twin: ExportedTwin) -> Iterator[str]:
     desired = sorted(twin.desired.items())
     first = min(count // 2, len(reported))
     second = count // 2 - first
-    for one, other in ((reported[:first], desired[:second]), (reported[first:], desired[second:])):
-        yield from _twin_lines(replace(twin, reported=dict(one), desired=dict(other)))
+    for own_reported, other in (
+        (reported[:first], desired[:second]),
+        (reported[first:], desired[second:]),
+    ):
+        yield from _twin_lines(replace(twin, reported=dict(own_reported), desired=dict(other)))
 
 
 def _json_values(values: Mapping[str, CanonicalValue]) -> dict[str, Any]:

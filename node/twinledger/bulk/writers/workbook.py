@@ -109,8 +109,10 @@ class WorkbookWriter(TableWriter):
         self.begin_table("about", ("item", "value", "remark"))
         for key, value in (description | counts).items():
             self.write_row([key, value if isinstance(value, str) else Value(value)])
-        for each in left_out:
-            self.write_row([f"left out: {each['what']}", Value(each["number"]), each["why"]])
+        for omission in left_out:
+            self.write_row(
+                [f"left out: {omission['what']}", Value(omission["number"]), omission["why"]]
+            )
         try:
             self._book.close()
         except FileCreateError as error:
@@ -128,7 +130,9 @@ def _stands_for_itself(text: str) -> bool:
 
 def _as_json(value: CanonicalValue) -> str:
     text = json.dumps(value_to_json(value), ensure_ascii=False)
-    return re.sub(r"_(?=x[0-9A-Fa-f]{4}_)|[\ufffe\uffff]", lambda it: f"\\u{ord(it[0]):04x}", text)
+    return re.sub(
+        r"_(?=x[0-9A-Fa-f]{4}_)|[\ufffe\uffff]", lambda match: f"\\u{ord(match[0]):04x}", text
+    )
 
 
 def _close_rows(sheet: Any) -> None:

@@ -119,8 +119,8 @@ class _Environment:
             if not isinstance(content.get(key), list | None):
                 raise TypeError(f"{key} is not a list")
         self._losses[_UNKNOWN] += len(content.keys() - _LISTS.values())
-        for each in content.get("conceptDescriptions") or ():
-            self._units[_first(each, "id")] = self._unit(each)
+        for concept in content.get("conceptDescriptions") or ():
+            self._units[_first(concept, "id")] = self._unit(concept)
         self._adjust_json(content)
         read_aas_json_file_into(self._store, io.StringIO(json.dumps(content)), failsafe=False)
 
@@ -137,11 +137,11 @@ class _Environment:
             if kind := content.get("modelType"):
                 self._losses[_UNKNOWN] += len(content.keys() - _ATTRIBUTES)
             if kind == "MultiLanguageProperty":
-                _require_distinct(each["language"] for each in content.get("value", ()))
+                _require_distinct(text["language"] for text in content.get("value", ()))
             _adjust_json_values(content)
             content = list(content.values())
-        for each in content if isinstance(content, list) else ():
-            self._adjust_json(each)
+        for item in content if isinstance(content, list) else ():
+            self._adjust_json(item)
 
     def add_xml(self, text: bytes) -> None:
         """Adds an environment of version 3.0 or 3.1."""
@@ -150,8 +150,8 @@ class _Environment:
         root = _xml(_VERSION_3_0.sub(rb"\1" + namespace.encode(), text), self._name)
         if (actual := etree.QName(root).namespace) != namespace:
             raise ValueError(f"its XML has the namespace {actual}")
-        for each in root.iterfind("{*}conceptDescriptions/*"):
-            self._units[_first(each, "id")] = self._unit(each)
+        for concept in root.iterfind("{*}conceptDescriptions/*"):
+            self._units[_first(concept, "id")] = self._unit(concept)
         self._adjust_xml(root, f"{{{namespace}}}")
         read_aas_xml_file_into(self._store, io.BytesIO(etree.tostring(root)), failsafe=False)
 
@@ -173,7 +173,7 @@ class _Environment:
             self._losses[_UNKNOWN] += len(children.keys() - _ATTRIBUTES)
         if kind == "multiLanguageProperty":
             _require_distinct(
-                it.text for it in element.iterfind(f"{prefix}value/*/{prefix}language")
+                language.text for language in element.iterfind(f"{prefix}value/*/{prefix}language")
             )
         _adjust_xml_values(element, prefix)
         for child in element:
@@ -190,7 +190,7 @@ def _first(part: Any, *keys: str) -> str:
     if etree.iselement(part):
         return str(part.findtext("//".join(f"{{*}}{key}" for key in keys), "")).strip()
     if isinstance(part, list):
-        return next(filter(None, (_first(each, *keys) for each in part)), "")
+        return next(filter(None, (_first(item, *keys) for item in part)), "")
     if keys:
         return _first(part.get(keys[0]), *keys[1:]) if isinstance(part, dict) else ""
     return part.strip() if isinstance(part, str) else ""
@@ -269,7 +269,7 @@ def _documents(package: zipfile.ZipFile, name: str) -> Iterator[bytes]:
 
     BaSyx's reader of packages takes neither version 3.0 nor links that are marked as external.
     """
-    members = {f"/{each.filename}".lower(): each for each in package.infolist()}
+    members = {f"/{member.filename}".lower(): member for member in package.infolist()}
     indexes = {path: member for path, member in members.items() if path.endswith(".rels")}
     size = sum(index.file_size for index in indexes.values())
     check_size(size, name)

@@ -67,13 +67,17 @@ def twins_of(
     for shell in shells:
         ids = sorted({reference.key[0].value for reference in shell.submodel})
         losses["submodels that a shell names and the file lacks"] += len({*ids} - submodels.keys())
-        reader.add_twin(shell.id, shell, [submodels[each] for each in ids if each in submodels])
+        reader.add_twin(
+            shell.id,
+            shell,
+            [submodels[submodel_id] for submodel_id in ids if submodel_id in submodels],
+        )
         for identifier in ids:
             unused.pop(identifier, None)
     for submodel in unused.values():
         reader.add_twin(submodel.id, None, [submodel])
     notes = []
-    if any(each.kind is model.ModellingKind.TEMPLATE for each in submodels.values()):
+    if any(submodel.kind is model.ModellingKind.TEMPLATE for submodel in submodels.values()):
         notes.append(Note(f"{position}: it has submodel templates, whose values are only examples"))
     return [*notes, *reader.twins, *reader.relationships, *loss_records(losses)]
 
@@ -84,7 +88,7 @@ def _twin_id(identifier: str) -> str:
 
 
 def _extensions(element: model.Referable) -> dict[str, str]:
-    return {each.name: str(each.value) for each in element.extension}
+    return {extension.name: str(extension.value) for extension in element.extension}
 
 
 class _Reader:
@@ -132,7 +136,9 @@ class _Reader:
             "assetKind": asset.asset_kind.name.title().replace("_", ""),
             "assetType": None if is_labelled else asset.asset_type,
         }
-        return _Collection({key: it for key, it in values.items() if it} | _asset_ids(asset))
+        return _Collection(
+            {key: value for key, value in values.items() if value} | _asset_ids(asset)
+        )
 
     def _spread(self, properties: Properties, keys: tuple[str, ...], value: Any) -> None:
         if isinstance(value, _Collection) and len(keys) < DEFAULT_LIMITS.max_path_depth:
@@ -210,11 +216,11 @@ class _Reader:
         is_kept = self._is_of_mirror and not element.value  # there it is a value, not a template
         self._losses[_EMPTY] += not element.value and not is_kept
         if isinstance(element, model.SubmodelElementList):
-            items = [self._value(each, name) for each in element.value]
+            items = [self._value(child, name) for child in element.value]
             return items if is_kept or any(item is not None for item in items) else None
         values = self._collection(element.value)
         if self._is_of_mirror and _is_mixed_list(element):
-            return [values.get(each.id_short or "") for each in element.value]
+            return [values.get(child.id_short or "") for child in element.value]
         return values if values or is_kept else None
 
     def _relate(self, element: model.RelationshipElement, name: str) -> None:
@@ -264,7 +270,7 @@ def _is_mixed_list(collection: model.SubmodelElementCollection) -> bool:
 
 def _by_name(submodels: Sequence[model.Submodel]) -> dict[str, model.Submodel]:
     """Names submodels by their short ids. One that is not unique gets a digest of the id."""
-    counts = Counter([_SHELL, None, *(each.id_short for each in submodels)])
+    counts = Counter([_SHELL, None, *(submodel.id_short for submodel in submodels)])
     named = {}
     for submodel in submodels:
         digest = hashlib.sha256(submodel.id.encode()).hexdigest()[:8]
@@ -274,7 +280,7 @@ def _by_name(submodels: Sequence[model.Submodel]) -> dict[str, model.Submodel]:
 
 
 def _asset_ids(asset: model.AssetInformation | model.Entity) -> dict[str, Any]:
-    pairs = sorted((each.name, each.value) for each in asset.specific_asset_id)
+    pairs = sorted((asset_id.name, asset_id.value) for asset_id in asset.specific_asset_id)
     ids = {
         "globalAssetId": asset.global_asset_id,
         "specificAssetIds": [{"name": name, "value": value} for name, value in pairs],

@@ -115,7 +115,7 @@ class _Graph:
                 named.add(subject)
                 is_class = predicate == _TYPE and type(value) is str
                 is_brick = is_brick or any(
-                    _is(terms.is_brick, it) for it in (subject, predicate, value)
+                    _is(terms.is_brick, term) for term in (subject, predicate, value)
                 )
                 if is_class:
                     definitions.add(value)
@@ -123,7 +123,7 @@ class _Graph:
                     definitions.add(subject)
                 elif terms.direction(predicate):
                     named.add(value)
-        entities = {it for it in named - definitions if type(it) is str}
+        entities = {term for term in named - definitions if type(term) is str}
         entities = {entity for entity in entities if not terms.is_vocabulary(entity)}
         self._check(entities, is_brick=is_brick)
         return entities
@@ -157,7 +157,7 @@ class _Graph:
             yield Tally(Item.RELATIONSHIPS, Fate.MERGED, repeated)
         what = "statements about an ontology, or about blank nodes of no entity"
         self._losses[what] += sum(
-            len(it) for key, it in self._about.items() if key not in self._read
+            len(statements) for key, statements in self._about.items() if key not in self._read
         )
         yield from sorted(loss_records(self._losses))
 
@@ -202,8 +202,11 @@ class _Graph:
                 values = by_key.setdefault(f"{key}_" if key in _RESERVED else key, {})
                 self._losses["values that repeat another"] += repr(value) in values
                 values[repr(value)] = value
-        lists = {key: [it[text] for text in sorted(it)] for key, it in sorted(by_key.items())}
-        return {key: each[0] if len(each) == 1 else each for key, each in lists.items()}
+        lists = {
+            key: [by_text[text] for text in sorted(by_text)]
+            for key, by_text in sorted(by_key.items())
+        }
+        return {key: values[0] if len(values) == 1 else values for key, values in lists.items()}
 
     def _value(self, node: Any, depth: int) -> Any:
         if type(node) is str:

@@ -137,7 +137,7 @@ def serve() -> None:
 def _send_records(pipe: IO[bytes], records: Iterator[Record], name: str) -> None:
     values = 0
     while batch := [*islice(records, _BATCH_RECORDS)]:
-        values += sum(len(each.reported) for each in batch if type(each) is TwinEntry)
+        values += sum(len(entry.reported) for entry in batch if type(entry) is TwinEntry)
         if values > VALUES_MAX:
             detail = f"{name} has over {VALUES_MAX:,} values; export it in parts"
             raise LedgerError(Code.FILE_TOO_LARGE, detail)

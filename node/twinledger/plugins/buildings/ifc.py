@@ -177,8 +177,8 @@ class _Model:
                 self._define((instance,), instance.HasPropertySets)
         for relationship in self._model.by_type("IfcRelDefinesByType"):
             with self._reading(relationship):
-                for each in _several(relationship.RelatedObjects):
-                    self._types.setdefault(each.id(), []).extend(
+                for related in _several(relationship.RelatedObjects):
+                    self._types.setdefault(related.id(), []).extend(
                         _several(relationship.RelatingType)
                     )
 
@@ -186,7 +186,7 @@ class _Model:
         if objects := _several(objects):
             for item in objects:
                 self._definitions.setdefault(item.id(), []).extend(_several(definitions))
-            for number in (each.id() for each in _several(definitions)):
+            for number in (definition.id() for definition in _several(definitions)):
                 self._uses[number] = self._uses.get(number, 0) + len(objects)
 
     def _twins(self, global_id: str, instances: list[Any]) -> Iterator[Record]:
@@ -207,7 +207,7 @@ class _Model:
         yield entries[0]
         for _ in entries[1:]:
             yield from dropped(Item.TWINS, Fate.MERGED, self._position)
-        self._ids |= {each.id(): global_id for each in instances}
+        self._ids |= {instance.id(): global_id for instance in instances}
 
     def _refused(self, instances: list[Any], cause: str) -> Iterator[Record]:
         for instance in instances:
@@ -218,12 +218,12 @@ class _Model:
             yield from dropped(Item.TWINS, Fate.REFUSED, self._position)
 
     def _twin(self, global_id: str, instance: Any) -> tuple[TwinEntry, list[Record]]:
-        inherited = [self._defined(each) for each in self._types.get(instance.id(), ())]
-        values = distinct([item for each in inherited for item in each.items()])
+        inherited = [self._defined(type_id) for type_id in self._types.get(instance.id(), ())]
+        values = distinct([item for properties in inherited for item in properties.items()])
         if ("materials",) in (own := self._defined(instance)):
             values.pop(("layers",), None)
         values |= own | self._sets.attributes(instance)
-        leaves = [(keys + end, it) for keys, each in values.items() for end, it in each]
+        leaves = [(keys + end, value) for keys, leaves in values.items() for end, value in leaves]
         leaves += [(("class",), instance.is_a()), *self._geometry(instance).items()]
         properties = self._stored(global_id, leaves)
         if (name := instance.get_argument(2)) is not None:
@@ -252,7 +252,9 @@ class _Model:
     def _geometry(self, instance: Any) -> dict[Keys, Any]:
         if instance.is_a("IfcProduct"):
             parts = {"placement": instance.get_argument(5), "shape": instance.get_argument(6)}
-            return {(key,): self._shapes.digest(it) for key, it in parts.items() if it is not None}
+            return {
+                (key,): self._shapes.digest(part) for key, part in parts.items() if part is not None
+            }
         if not instance.is_a("IfcProject"):
             return {}
         origins = [*_several(instance.RepresentationContexts)]
@@ -289,17 +291,19 @@ class _Model:
     def _relationships(self) -> Iterator[Record]:
         stated = Counter[tuple[str, str, str]]()
         for kind, sources, name, targets in _RELATIONSHIPS:
-            for each in self._model.by_type(kind):
-                with self._reading(each):
+            for stated_link in self._model.by_type(kind):
+                with self._reading(stated_link):
                     stated.update(
-                        self._triples(getattr(each, sources), name, getattr(each, targets))
+                        self._triples(
+                            getattr(stated_link, sources), name, getattr(stated_link, targets)
+                        )
                     )
-        yield from (RelationshipEntry(self._position, *each) for each in sorted(stated))
+        yield from (RelationshipEntry(self._position, *link) for link in sorted(stated))
         if repeated := stated.total() - len(stated):
             yield Tally(Item.RELATIONSHIPS, Fate.READ, repeated)
             yield Tally(Item.RELATIONSHIPS, Fate.MERGED, repeated)
         known = [*_VALUE_RELATIONSHIPS, *(relationship[0] for relationship in _RELATIONSHIPS)]
-        for kind in (each for each in self._model.types() if each.startswith("IfcRel")):
+        for kind in (kind for kind in self._model.types() if kind.startswith("IfcRel")):
             if kind not in known and (others := self._model.by_type(kind, include_subtypes=False)):
                 is_left_out = others[0].is_a("IfcRelationship") and not any(
                     map(others[0].is_a, known)
@@ -310,7 +314,10 @@ class _Model:
         source: Any
         for source in _several(sources) or [None]:
             for target in _several(targets) or [None]:
-                start, end = (it is not None and self._ids.get(it.id()) for it in (source, target))
+                start, end = (
+                    instance is not None and self._ids.get(instance.id())
+                    for instance in (source, target)
+                )
                 if not (start and end):
                     self._losses[f"relationships {name} that lack an object at one end"] += 1
                 elif name == _CONNECTS:  # it has no direction, and exports differ in theirs

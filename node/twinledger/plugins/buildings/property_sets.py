@@ -58,7 +58,7 @@ class PropertySets:
                 continue
             if type(value) in _PLAIN:
                 values[name,] = [(unit, value)]
-            elif type(value) is tuple and all(type(each) in _PLAIN for each in value):
+            elif type(value) is tuple and all(type(item) in _PLAIN for item in value):
                 values[name,] = [(unit, [*value])]
             else:
                 self._losses[f"attributes {name}"] += 1
@@ -72,7 +72,9 @@ class PropertySets:
             members = definition.get_argument(4 if kind == "IfcPropertySet" else 5) or ()
             return self._properties(("sets", segment_of(name)), members, 0)
         top = segment_of(name or kind)  # its properties are attributes, as of a door's lining
-        return [(("sets", top, *key), it) for key, it in self.attributes(definition).items()]
+        return [
+            (("sets", top, *key), leaves) for key, leaves in self.attributes(definition).items()
+        ]
 
     def _properties(
         self, above: Keys, members: Iterable[Any], depth: int
@@ -108,7 +110,7 @@ class PropertySets:
             leaves = self._list((), at(2), at(3))
         elif kind == "IfcPropertyBoundedValue":
             bounds = [(key, at(index)) for key, index in _BOUNDS if index < len(member)]
-            leaves = [leaf for key, it in bounds for leaf in self._measure((key,), it, at(4))]
+            leaves = [leaf for key, bound in bounds for leaf in self._measure((key,), bound, at(4))]
         elif kind == "IfcPropertyTableValue":
             leaves = self._list(("defining",), at(2), at(5)) + self._list(
                 ("defined",), at(3), at(6)
@@ -116,7 +118,9 @@ class PropertySets:
         elif "Complex" in kind and depth < _NESTING_MAX:
             parts = at(3 if kind == "IfcComplexProperty" else 2) or ()
             inner = distinct(self._properties((), parts, depth + 1))
-            leaves = [(keys + end, value) for keys, it in inner.items() for end, value in it]
+            leaves = [
+                (keys + end, value) for keys, leaves in inner.items() for end, value in leaves
+            ]
         elif "Complex" not in kind and kind != "IfcPropertyReferenceValue":
             raise TypeError
         else:
@@ -144,7 +148,7 @@ class PropertySets:
         """Returns the names of the materials; for layers, in order and with their thicknesses."""
         parts = _material_parts(material)
         materials = [part if part.is_a("IfcMaterial") else part.Material for part in parts]
-        names = [_plain(each.Name or "") if each else "" for each in materials]
+        names = [_plain(material.Name or "") if material else "" for material in materials]
         if not (parts and parts[0].is_a("IfcMaterialLayer")):
             return [(("materials",), [((), sorted(names))])] if names else []
         unit = self._units.segment("IfcLengthMeasure")
@@ -191,13 +195,15 @@ def segment_of(name: str | None) -> str:
     """Returns a name without the characters and the outer spaces that no path can have."""
     if name and name.isascii() and name.isprintable():
         return name.strip() or "unnamed"
-    kept = (" " if flaw_of(f"a{each}a", is_prefix=False) else each for each in name or "")
+    kept = (
+        " " if flaw_of(f"a{character}a", is_prefix=False) else character for character in name or ""
+    )
     return "".join(kept).strip() or "unnamed"
 
 
 def _plain(value: Any) -> Any:
     if type(value) is tuple:
-        return [_plain(each) for each in value]
+        return [_plain(item) for item in value]
     if type(value) not in _PLAIN:
         raise TypeError
     return value

@@ -32,8 +32,8 @@ class Shapes:
         kind = type(value)
         if kind is tuple:
             if value and type(value[0]) is float:
-                return str([round(each * _MILLIONTHS) for each in value])
-            return f"[{', '.join([self._text(each) for each in value])}]"
+                return str([round(coordinate * _MILLIONTHS) for coordinate in value])
+            return f"[{', '.join([self._text(item) for item in value])}]"
         if kind is float or kind is int:
             return str(round(value * _MILLIONTHS))
         if value is None or kind is str or kind is bool:
@@ -50,7 +50,7 @@ class Shapes:
             if (value := instance.get_argument(index)) is None:
                 texts.append("$")
             elif is_set:
-                texts.append(str(sorted([self._text(each) for each in value])))
+                texts.append(str(sorted([self._text(item) for item in value])))
             else:
                 texts.append(self._text(value))
         text = f"({' '.join(texts)})"

@@ -58,7 +58,7 @@ def open_model(content: bytes, name: str) -> tuple[Any, list[Refusal]]:
     log.output_format(log.FMT_INMEMORY)
     with platform.memory_file(text.encode()) as copy:  # it reads a file faster than a text
         model: Any = library.open(copy) if copy else library.read(text)
-    messages = [each.message for each in log if not _ABOUT_IDS.search(each.message)]
+    messages = [entry.message for entry in log if not _ABOUT_IDS.search(entry.message)]
     if not model.good() or len(model.entity_names()) != statements:
         causes = [message for message in messages if re.match("Entity with|Overwriting", message)]
         cause = (causes or messages or ["a statement cannot be read"])[0 if model.good() else -1]

@@ -36,10 +36,16 @@ class Units:
                 kind = "MONETARYUNIT" if unit.is_a("IfcMonetaryUnit") else unit.UnitType
                 symbols.setdefault(kind, set()).add(symbol_of(unit))
         self.ambiguous: list[str] = sorted(
-            kind for kind, each in symbols.items() if len(each) > 1 and kind != "USERDEFINED"
+            kind
+            for kind, unit_symbols in symbols.items()
+            if len(unit_symbols) > 1 and kind != "USERDEFINED"
         )
         """The kinds for which the project has several units, so that none of them applies."""
-        self._by_kind = {kind: min(each) for kind, each in symbols.items() if len(each) == 1}
+        self._by_kind = {
+            kind: min(unit_symbols)
+            for kind, unit_symbols in symbols.items()
+            if len(unit_symbols) == 1
+        }
         self._by_measure: dict[str, tuple[str, ...]] = {"IfcTime": ()}  # a time of day
 
     def segment(self, measure: str, own: Any = None) -> tuple[str, ...]:
@@ -59,8 +65,13 @@ def _kind_of(measure: str) -> str:
 
 def symbol_of(unit: Any) -> str:
     """Returns the symbol of an SI unit, the name of another, or a product of their powers."""
-    powers = sorted(_powers(unit).items(), key=lambda each: (each[1] < 0, each[0]))
-    return ".".join(f"{name}{'' if it == 1 else it}" for name, it in powers if it) or "1"
+    powers = sorted(_powers(unit).items(), key=lambda power: (power[1] < 0, power[0]))
+    return (
+        ".".join(
+            f"{name}{'' if exponent == 1 else exponent}" for name, exponent in powers if exponent
+        )
+        or "1"
+    )
 
 
 def _powers(unit: Any) -> dict[str, int]:
@@ -88,5 +99,8 @@ def conversions(model: Any) -> dict[tuple[str, ...], Any]:
     ]
     if model.schema != "IFC2X3":
         shifted = model.by_type("IfcConversionBasedUnitWithOffset")
-        sizes += [((symbol_of(it), "offset"), it.ConversionOffset or 0.0) for it in shifted]
+        sizes += [
+            ((symbol_of(base_unit), "offset"), base_unit.ConversionOffset or 0.0)
+            for base_unit in shifted
+        ]
     return dict(sorted(sizes))

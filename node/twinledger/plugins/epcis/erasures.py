@@ -72,7 +72,7 @@ class _Search:
         self._copies: list[tuple[Twin, PrivateSeries]] = []
         self.unread: list[str] = []
         self.staying: dict[SeriesBinding, set[str]] = {}
-        for period in (binding for each in periods.values() for binding in each):
+        for period in (binding for bindings in periods.values() for binding in bindings):
             if removed is None:
                 self.staying[period] = set()
             elif gone := unshared(period, removed)[1]:
@@ -94,7 +94,7 @@ class _Search:
                 {reader for binding in self.staying for reader in binding.readers}
             )
             hidden = await members_with_hidden_logs(self._session, self._reads, members, every)
-            self.unread += [LOG_PREFIX + each for each in hidden]
+            self.unread += [LOG_PREFIX + member for member in hidden]
 
     def _losers(self, logged: SeriesBinding, period: SeriesBinding) -> set[str]:
         """Returns the readers of a log's period that lose those of a twin's period."""
@@ -134,7 +134,7 @@ class _Search:
         """Returns the twin's periods that have readings or facts of an event."""
         twin_ids, readings, _ = sensed(event)
         own = [reading[:2] for reading in readings] if self._twin.id in twin_ids else []
-        if any(it == self._twin.id for it, _ in facts_of(event, with_properties=True)):
+        if any(twin_id == self._twin.id for twin_id, _ in facts_of(event, with_properties=True)):
             own.append((SERIES, event.time_us))
         return {
             binding
@@ -145,7 +145,7 @@ class _Search:
     def _command(self, log: Twin, series: PrivateSeries) -> str:
         losers = self._all_losers(series)
         live = ({*binding.present_readers} for binding in series.bindings if not binding.erased)
-        if all(log.owner in named_holders(each - losers) for each in live):
+        if all(log.owner in named_holders(holders - losers) for holders in live):
             readers = sorted(losers)
             return Step.UNSHARE_CONTENT.inline(
                 twin=log.id, content_name=series.name, subject=readers

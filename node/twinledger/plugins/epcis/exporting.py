@@ -94,7 +94,7 @@ class _Document:
                     await self._add_log(twin_id)
         self._add_declarations()
         async for page in self._pages(self._source.prefix):
-            things = [each for each in page if not each.startswith(LOG_PREFIX)]
+            things = [twin_id for twin_id in page if not twin_id.startswith(LOG_PREFIX)]
             await self._add_hand_overs(things)
             named = len(self._named.intersection(things))
             output.counts["twins"] += named
@@ -134,14 +134,16 @@ class _Document:
     def _add(self, member: str, event: Event, *, is_private: bool = False) -> None:
         """Writes a member's event, unless it is there already or names no twin with the prefix."""
         named = {*twins_of(event, sensed(event))}
-        if not any(each.startswith(self._source.prefix) for each in named or [""]):
+        if not any(twin_id.startswith(self._source.prefix) for twin_id in named or [""]):
             return
         if event.is_relayed:
-            event = read_event({key: it for key, it in event.body.items() if key != RELAYED_KEY})
+            event = read_event(
+                {key: value for key, value in event.body.items() if key != RELAYED_KEY}
+            )
         else:
             self._marks[member].add(mark_of(event))
             if event.step == "shipping":
-                self._shipped.update((member, each, event.time_us) for each in named)
+                self._shipped.update((member, twin_id, event.time_us) for twin_id in named)
         if event.identity in self._written:
             return
         self._stream.write(f"{',' if self._written else ''}\n{event.text}")

@@ -104,7 +104,9 @@ class LogReader:
         reader = SeriesReader(self._session, self._reads, log.id, series)
         end_us = hour_of(self._session.time.now_us) + 2 * HOUR_US
         async for samples in self._windows(reader, log, 0, end_us):
-            for event in events_in(value for _, value in sorted(samples, key=lambda it: it[0])):
+            for event in events_in(
+                value for _, value in sorted(samples, key=lambda window: window[0])
+            ):
                 if event:
                     yield event
                 else:
@@ -138,5 +140,5 @@ class LogReader:
             return
         middle_us = from_us + hours // 2 * HOUR_US
         for half in ((from_us, middle_us), (middle_us, to_us)):
-            async for each in self._windows(reader, log, *half):
-                yield each
+            async for window in self._windows(reader, log, *half):
+                yield window

@@ -106,10 +106,10 @@ def _count(dossier: Dossier, output: Output) -> None:
         bool(result.measure) for resource in present for result in resource.results
     )
     left_out[FhirOmission.RESOURCE_READERS] += bool(present)
-    left_out.update(FhirOmission[f"OTHERS_{each.upper()}"] for each in dossier.unreadable)
+    left_out.update(FhirOmission[f"OTHERS_{folder.upper()}"] for folder in dossier.unreadable)
     left_out[FhirOmission.ERASED_RESOURCES] += dossier.is_erased
     left_out[Omission.PARTIAL_TWINS] += bool(dossier.twin and dossier.twin.partial)
-    versions = (version for each in dossier.versions.values() for version in each[:-1])
+    versions = (version for versions in dossier.versions.values() for version in versions[:-1])
     left_out[FhirOmission.EARLIER_VERSIONS] += sum(bool(version.resource) for version in versions)
 
 
@@ -140,9 +140,9 @@ def _entries(dossier: Dossier, urls: Mapping[str, str]) -> Iterator[tuple[str, s
     A `urn:` means something only in its own bundle. Where it would lead nowhere, it is replaced.
     """
     resources = [*dossier.present()]
-    own = next((each for each in resources if each.kind != OBSERVATION), None)
+    own = next((resource for resource in resources if resource.kind != OBSERVATION), None)
     if own is None:
-        yield from ((urls.get(each.json, ""), each.json) for each in resources)
+        yield from ((urls.get(resource.json, ""), resource.json) for resource in resources)
         return
     content = own.content
     url = urls.get(own.json, "")
@@ -151,7 +151,7 @@ def _entries(dossier: Dossier, urls: Mapping[str, str]) -> Iterator[tuple[str, s
     exported = Resource.of(content, url)
     link = _link(content)
     yield url, exported.json
-    for resource in (it for it in resources if it is not own):
+    for resource in (resource for resource in resources if resource is not own):
         subject = resource.subject
         if (
             link
@@ -171,5 +171,7 @@ def _link(content: dict[str, Any]) -> dict[str, Any]:
     """Returns a reference to a Patient or a Device; empty if it has neither id nor identifier."""
     if "id" in content:
         return {"reference": f"{content['resourceType']}/{content['id']}"}
-    links = ({"identifier": {"system": key, "value": it}} for key, it in identifiers_of(content))
+    links = (
+        {"identifier": {"system": key, "value": value}} for key, value in identifiers_of(content)
+    )
     return next(links, {})

@@ -183,7 +183,7 @@ class Batch:
             mask = (stretch.masks[offset] & whole) ^ (1 << (row.id - first_id))
             stretch.masks[offset] = ALL if mask == whole else mask
             changed.add(stretch)
-        return {each.partition: _position(each, each.masks) for each in changed}
+        return {stretch.partition: _position(stretch, stretch.masks) for stretch in changed}
 
     def set_aside(self, rows: Iterable[Row], error: LedgerError) -> None:
         """Notes why rows are not recorded. They stay unsettled until their letters are stored."""
@@ -229,7 +229,11 @@ class Batch:
                 keep_days.setdefault(span[:2], span.keep_days)
             if earlier.has_all_spans:
                 times.pop(None, None)
-        spans = [Span(*it, keep_days[it], min(own), max(own)) for it, own in times.items() if it]
+        spans = [
+            Span(*series_key, keep_days[series_key], min(own), max(own))
+            for series_key, own in times.items()
+            if series_key
+        ]
         return Note(
             topic=message.topic,
             topic_id=(entry.earlier or entry.stretch.start).topic_id,
@@ -264,10 +268,12 @@ def _private_and_public(routes: list[Route], earlier: Note | None) -> tuple[set[
 
 def _remapped(note: Note, items: list[Item]) -> set[str]:
     """Returns the targets that got a value from a part of the message which is read no longer."""
-    if any(each.code == _UNCERTAIN.code for each in note.reasons):  # the operator takes the risk
+    if any(
+        reason.code == _UNCERTAIN.code for reason in note.reasons
+    ):  # the operator takes the risk
         return set()
     labels = {label_of(route, row, number) for route, row, number in items if isinstance(row, Row)}
-    return {each.partition(".")[0] for each in note.settled - labels}
+    return {label.partition(".")[0] for label in note.settled - labels}
 
 
 def _series_of(row: Row | Fault) -> tuple[str, str] | None:

@@ -159,10 +159,10 @@ class Cluster:
 
     async def logs(self, partitions: Collection[Partition]) -> dict[Partition, range]:
         """Returns the offsets that each partition has, those of open transactions included."""
-        bounds: dict[Partition, list[int]] = {each: [] for each in partitions}
+        bounds: dict[Partition, list[int]] = {partition: [] for partition in partitions}
         ends = OffsetSpec.earliest(), OffsetSpec.latest()  # type: ignore[no-untyped-call]
         for which in ends if partitions else ():
-            wanted = {TopicPartition(*each): which for each in partitions}
+            wanted = {TopicPartition(*partition): which for partition in partitions}
             futures = self._admin.list_offsets(
                 wanted,
                 isolation_level=IsolationLevel.READ_UNCOMMITTED,
@@ -171,7 +171,7 @@ class Cluster:
             for key, future in futures.items():
                 partition = Partition(key.topic, key.partition)
                 bounds[partition].append((await self._answer(future, str(partition))).offset)
-        return {partition: range(*each) for partition, each in bounds.items()}
+        return {partition: range(*offsets) for partition, offsets in bounds.items()}
 
     async def group_remarks(self, partitions: Collection[Partition]) -> dict[Partition, str]:
         """Returns the text that was committed with each offset of the group."""
@@ -219,7 +219,7 @@ class Cluster:
         future = self._admin.describe_configs([wanted], request_timeout=_TIMEOUT_SECONDS)[wanted]
         untold = KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError._UNSUPPORTED_FEATURE  # noqa: SLF001
         entries = await self._answer(future, topic, *untold) or {}
-        return {name: each.value for name, each in entries.items()}
+        return {name: entry.value for name, entry in entries.items()}
 
     async def write(self, messages: Iterable[Message]) -> None:
         """Returns once all replicas in sync have the messages, in their order."""
@@ -387,7 +387,9 @@ class Member:
                 return _error_of(failure.args[0], "the group")
             error = None if event is None else event.error()
             # The connector itself reports a topic that is missing.
-            if error and not any(it in error.name() for it in ("UNKNOWN_TOPIC", "UNKNOWN_PART")):
+            if error and not any(
+                code in error.name() for code in ("UNKNOWN_TOPIC", "UNKNOWN_PART")
+            ):
                 return _error_of(error, "the group")
             await asyncio.sleep(5 * POLL_SECONDS)
 

@@ -63,7 +63,9 @@ class Delivery(RowCourier):
         self._private = set[Series]()
         """Series that the ledger has as private. None becomes public again."""
         self._courier = cache(
-            lambda it: PrivateCourier(self._writer, it._replace(copies=options.copies), None)
+            lambda destination: PrivateCourier(
+                self._writer, destination._replace(copies=options.copies), None
+            )
         )
 
     async def send(self, batch: Batch) -> None:
@@ -95,12 +97,16 @@ class Delivery(RowCourier):
         positions = self._batch.positions
         moves = self._batch.final_positions()
         if met := bool(self._private) or positions.has_met_private:
-            moves = {it: replace(new, has_met_private=True) for it, new in moves.items()}
+            moves = {
+                partition: replace(new, has_met_private=True) for partition, new in moves.items()
+            }
         for partition, letters in self._batch.letters().items():
             bundle = await self._letters.store(letters, positions, partition, met)
             topic = self._letters.partition.topic
             moves[partition] = replace(moves[partition], letters=bundle, letters_topic=topic)
-        await positions.move({it: new for it, new in moves.items() if new != positions.of[it]})
+        await positions.move(
+            {partition: new for partition, new in moves.items() if new != positions.of[partition]}
+        )
 
     async def _public_rows(self) -> list[Row]:
         """Returns the rows without readers, except those whose series is private all the same."""
@@ -128,7 +134,9 @@ class Delivery(RowCourier):
         courier.refused.clear()
         await courier.read_terms(by_twin(series))
         if gone := gone_periods(courier.terms, series):
-            erased = {it for it in rows if any(it.time_us in at for at in gone.get(it[1:3], ()))}
+            erased = {
+                row for row in rows if any(row.time_us in at for at in gone.get(row[1:3], ()))
+            }
             await self._drop_erased([*erased])
             rows = [row for row in rows if row not in erased]
         rows = await self._fitted(rows)

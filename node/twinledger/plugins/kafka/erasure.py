@@ -57,7 +57,7 @@ class Eraser:
         await self._drop_retried(positions, log)
         await self._close_segment()
         gone = await self._read_gone()
-        is_known = all(self._gone.get(series) == each for series, each in gone.items())
+        is_known = all(self._gone.get(series) == spans for series, spans in gone.items())
         strict = positions.has_met_private and not self._cluster.settings.rejected.copy_all
         offsets = new if is_known and strict == self._needs_all_spans else log
         count = await self._replace(offsets, gone, needs_all_spans=strict) if gone or strict else 0
@@ -68,7 +68,7 @@ class Eraser:
 
     async def _read_gone(self) -> _Gone:
         """A series that is not private yet expires as its mapping says."""
-        if series := {each[:2] for each in self._latest}:
+        if series := {key[:2] for key in self._latest}:
             await self._terms.refresh(by_twin(series))
         periods = gone_periods(self._terms, series)
         gone = {}
@@ -149,11 +149,14 @@ def _strip(note: Note, offset: int, gone: _Gone) -> None:
     wholly = {
         span[:2]
         for span in note.spans
-        if any(span.first_us in it and span.last_us in it for it in gone.get(span[:3], ()))
+        if any(
+            span.first_us in erased_span and span.last_us in erased_span
+            for erased_span in gone.get(span[:3], ())
+        )
     }
     may_have_more = len(note.reasons) == REASONS_MAX and len(wholly) < len(note.spans)
     erased = _erased(note, gone)
-    note.settled |= {source_of(each) for each in note.settled if each.startswith(erased)}
+    note.settled |= {source_of(label) for label in note.settled if label.startswith(erased)}
     note.erased = True
     note.has_copy = False
     note.spans = []

@@ -62,7 +62,7 @@ async def read_status(cluster: Cluster, ledger: Ledger) -> Status:
     letters = Letters(cluster)
     problems = Problems(lambda _: None)
     partitions = await partitions_of(cluster, settings.topics)
-    for topic in sorted({*settings.topics} - {each.topic for each in partitions}):
+    for topic in sorted({*settings.topics} - {partition.topic for partition in partitions}):
         problems.report(f"topic {topic}", missing_topic(topic))
     positions = await Positions.read(ledger, settings.ledger.positions)
     logs, starts, stopped = await survey(
@@ -155,7 +155,7 @@ async def _check_topic(cluster: Cluster, topic: str) -> str:
     """Maps the latest messages of its longest partition."""
     if not (logs := await cluster.logs(await partitions_of(cluster, [topic]))):
         raise missing_topic(topic)
-    partition = max(logs, key=lambda each: len(logs[each]))
+    partition = max(logs, key=lambda partition: len(logs[partition]))
     offsets = logs[partition][-_TRIED_MAX:]
     tried = 0
     errors = list[LedgerError]()
@@ -163,9 +163,9 @@ async def _check_topic(cluster: Cluster, topic: str) -> str:
     async with aclosing(Reader(cluster, {partition: offsets.start})) as reader:
         while isinstance(message := await reader.next(), Message) and message.offset in offsets:
             tried += 1
-            errors += [it.error for _, it, _ in mapper.items(message, 0) if isinstance(it, Fault)][
-                :1
-            ]
+            errors += [
+                item.error for _, item, _ in mapper.items(message, 0) if isinstance(item, Fault)
+            ][:1]
     if tried and len(errors) == tried:
         raise errors[-1]
     fitting = f"the mappings read {tried - len(errors)} of {tried} recent messages"

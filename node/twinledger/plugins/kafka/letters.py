@@ -251,7 +251,9 @@ class Letters:
         self, offsets: range, replacements: Mapping[bytes | None, Letter | None]
     ) -> AsyncGenerator[tuple[Message, Letter]]:
         """Yields a replacement at the offset that it stands for, so no retry takes both."""
-        pending = sorted(filter(None, replacements.values()), key=lambda it: -it.note.stands_for)
+        pending = sorted(
+            filter(None, replacements.values()), key=lambda letter: -letter.note.stands_for
+        )
 
         def before(end: int) -> Iterator[tuple[Message, Letter]]:
             while pending and pending[-1].note.stands_for < end:
@@ -262,17 +264,19 @@ class Letters:
 
         async with aclosing(self.read(offsets)) as letters:
             async for record, letter in letters:
-                for each in before(record.offset):
-                    yield each
+                for earlier in before(record.offset):
+                    yield earlier
                 if record.key not in replacements:
                     yield record, letter
-        for each in before(offsets.stop):
-            yield each
+        for earlier in before(offsets.stop):
+            yield earlier
 
 
 def _size(record: Message) -> int:
     """Returns at least the bytes that a record takes in the log."""
-    sizes = (_HEADER_BYTES + len(name.encode()) + len(it or b"") for name, it in record.headers)
+    sizes = (
+        _HEADER_BYTES + len(name.encode()) + len(value or b"") for name, value in record.headers
+    )
     return _FRAME_BYTES + len(record.key or b"") + len(record.value or b"") + sum(sizes)
 
 

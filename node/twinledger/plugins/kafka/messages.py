@@ -80,7 +80,9 @@ class Route:
         self.privacy = privacy_of(example, usual)
         self._twin = PART.split(mapping.twin)
         self._name = PART.split(self.name)
-        parts = [it.partition(".") for it in (*self._twin[1::2], *self._name[1::2])]
+        parts = [
+            placeholder.partition(".") for placeholder in (*self._twin[1::2], *self._name[1::2])
+        ]
         self.fields = [path for kind, _, path in parts if kind == "field"]
         self.value_at = mapping.value_at
         self.time_at = mapping.time_at
@@ -139,9 +141,13 @@ class Mapper:
             route = Route(reading, usual if usual.is_asked else None, ranks[alike])
             self.routes.setdefault(reading.topic, []).append(route)
             ranks[alike] += 1
-        self.digests = {it: _digest([r.mapping for r in own]) for it, own in self.routes.items()}
+        self.digests = {
+            topic: _digest([r.mapping for r in own]) for topic, own in self.routes.items()
+        }
         self.digests[settings.rejected_topic] = _digest(settings.readings)
-        self._flat = {it: own for it, own in self.routes.items() if all(r.is_flat for r in own)}
+        self._flat = {
+            topic: own for topic, own in self.routes.items() if all(r.is_flat for r in own)
+        }
         self._known: dict[tuple[object, ...], list[Any]] = {}
         """The stored names and the latest time of a series, by a flat route and its parts."""
 

@@ -64,17 +64,23 @@ async def survey(
     settings = cluster.settings
     cluster_id = await cluster.id()
     await _require_no_former_letters(cluster, positions)
-    topics = await cluster.topics([*settings.topics, *(each.topic for each in partitions)])
+    topics = await cluster.topics(
+        [*settings.topics, *(partition.topic for partition in partitions)]
+    )
     rivals = _rivals(settings, positions, topics)
     existing = [
-        it for it in partitions if it.topic in topics and it.number < topics[it.topic].partitions
+        partition
+        for partition in partitions
+        if partition.topic in topics and partition.number < topics[partition.topic].partitions
     ]
     result = Survey(await cluster.logs(existing), {}, {})
-    new = [each for each in existing if each not in positions.of]
+    new = [partition for partition in existing if partition not in positions.of]
     remarks = await cluster.group_remarks(new) if new else {}
     if any(remarks.values()):  # another connector may have begun since the positions were read
         begun = (await Positions.read(ledger, settings.ledger.positions)).of
-        remarks = {partition: it for partition, it in remarks.items() if partition not in begun}
+        remarks = {
+            partition: remark for partition, remark in remarks.items() if partition not in begun
+        }
     for partition, log in result.logs.items():
         first = Position(cluster_id, topics[partition.topic].id, ((log.start, 0),))
         if position := positions.of.get(partition):
@@ -106,15 +112,21 @@ async def register(
     The `awaited` topics did not exist when the connector began, so all their messages are new.
     """
     stale = await _require_no_former_letters(cluster, positions)
-    await positions.move({it: replace(positions.of[it], letters_topic="") for it in stale})
+    await positions.move(
+        {partition: replace(positions.of[partition], letters_topic="") for partition in stale}
+    )
     settings = cluster.settings
-    known = {each.topic for each in positions.of if each.number == 0}
+    known = {partition.topic for partition in positions.of if partition.number == 0}
     if names := {*settings.topics, settings.rejected_topic} - known:
         new = {*await partitions_of(cluster, names)} - positions.of.keys()
         result = await survey(cluster, ledger, positions, sorted(new, reverse=True))
         older = {*settings.topics} - {*awaited}
         is_late = settings.cluster.start == "latest"
-        ends = {it: log.stop for it, log in result.logs.items() if is_late and it.topic in older}
+        ends = {
+            partition: log.stop
+            for partition, log in result.logs.items()
+            if is_late and partition.topic in older
+        }
         anchors = await _anchors_before(cluster, result.logs, ends)
         for partition, first in result.starts.items():
             if partition.topic != settings.rejected_topic:
@@ -148,7 +160,9 @@ async def move(cluster: Cluster, ledger: Ledger, partition: Partition, offset: i
 async def partitions_of(cluster: Cluster, topics: Collection[str]) -> list[Partition]:
     """Returns the partitions of those topics that exist."""
     existing = await cluster.topics(topics)
-    return [Partition(name, it) for name in existing for it in range(existing[name].partitions)]
+    return [
+        Partition(name, number) for name in existing for number in range(existing[name].partitions)
+    ]
 
 
 def _rivals(settings: Settings, positions: Positions, topics: dict[str, Topic]) -> dict[str, str]:
@@ -222,7 +236,11 @@ async def _check_anchors(cluster: Cluster, result: Survey) -> None:
 async def _anchors_before(
     cluster: Cluster, logs: dict[Partition, range], ends: dict[Partition, int]
 ) -> dict[Partition, tuple[int, ...]]:
-    stretches = {it: range(end - 1, end) for it, end in ends.items() if end - 1 in logs[it]}
+    stretches = {
+        partition: range(end - 1, end)
+        for partition, end in ends.items()
+        if end - 1 in logs[partition]
+    }
     last = await _search_back(cluster, logs, stretches)
     return {partition: anchor_of(message) for partition, message in last.items()}
 
@@ -248,7 +266,9 @@ async def _last_messages(
     """Returns the last message at some offsets of each partition that has one there."""
     last = {}
     waiting = dict(stretches)
-    async with aclosing(Reader(cluster, {it: at.start for it, at in waiting.items()})) as reader:
+    async with aclosing(
+        Reader(cluster, {partition: at.start for partition, at in waiting.items()})
+    ) as reader:
         while waiting:
             event = await reader.next()
             if offsets := waiting.get(partition := Partition(*event[:2])):

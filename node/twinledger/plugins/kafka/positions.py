@@ -93,7 +93,7 @@ class Position:
         """Takes the masks, by ascending offset, of all unsettled messages before `end`."""
         steps = []
         previous = ALL
-        later = [each for each in self.steps if each[0] > end]
+        later = [step for step in self.steps if step[0] > end]
         for step in (*masks.items(), (end, self.mask_at(end)), *later):
             if step[1] != previous:
                 steps.append(step)

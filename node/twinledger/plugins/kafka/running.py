@@ -234,11 +234,17 @@ class _Connection:
         """New mappings wait for the old connectors to end, or each would miss some messages."""
         settings, starts = self._settings, result.starts
         claims = {topic: settings.claim(topic) for topic in settings.topics}
-        changed = {it for it, start in starts.items() if start.claim != claims[it.topic]}
+        changed = {
+            partition
+            for partition, start in starts.items()
+            if start.claim != claims[partition.topic]
+        }
         disputed = await self._member.disputed(changed)
         for partition in self._disputed - disputed:
             self._problems.resolve(str(partition), _DISPUTED.code)
-        for topic in {it.topic for it in changed - disputed if starts[it].claim}:
+        for topic in {
+            partition.topic for partition in changed - disputed if starts[partition].claim
+        }:
             self._connector.warn_once(_REMAPPED, topic)
         for partition in disputed:
             result.stopped[partition] = _DISPUTED

@@ -108,7 +108,7 @@ class TopicMapping(PayloadMapping):
             if {"{", "}"} & set(PART.sub("x", template)):
                 parts = "{key}, {header.NAME} or {field.PATH}"
                 raise ValueError(f"{excerpt(template)}: a part of a message is {parts}")
-        self._check_names(*(PART.sub("x", each) for each in templates))
+        self._check_names(*(PART.sub("x", template) for template in templates))
         return self
 
 

@@ -93,12 +93,14 @@ def unusable_of(
 ) -> Unusable:
     """Returns a message as it is kept, after these shares of it were taken."""
     samples = list[tuple[str, str, int]]()
-    for share in (each for each in shares if each.match.mapping.series):
+    for share in (share for share in shares if share.match.mapping.series):
         times_us = [stated_microseconds(reading.time) for reading in share.oldest_first()]
         if share.errors or not times_us:
             times_us.append(arrival_us)
         samples += ((*share.match.destination, time_us) for time_us in times_us)
-    public = [each.match.destination[1] for each in shares if not each.match.mapping.is_private()]
+    public = [
+        share.match.destination[1] for share in shares if not share.match.mapping.is_private()
+    ]
     return Unusable(
         topic,
         arrival_us,
@@ -124,7 +126,7 @@ def reread(settings: Settings, message: Unusable) -> list[Reading | Unusable]:
     taken = set(json.loads(message.note))
     readings = _labelled(shares)
     new = [reading for label, reading in readings.items() if label not in taken]
-    new.sort(key=lambda each: stated_microseconds(each.time))
+    new.sort(key=lambda reading: stated_microseconds(reading.time))
     if not (errors := [error for share in shares for error in share.errors]):
         return [*new]
     rest = unusable_of(topic, payload, arrival_us, without_value(errors[0]), shares)

@@ -128,7 +128,7 @@ class _Deliveries:
 def confirmed_digests(outbox: Outbox, keys: Iterable[str]) -> Iterator[str]:
     """Yields those marks that have the digest of a message which the broker will not repeat."""
     confirmed = int(str(outbox.mark(_CONFIRMED) or 0))
-    for key in (each for each in keys if each.removeprefix("mqtt/").isdecimal()):
+    for key in (key for key in keys if key.removeprefix("mqtt/").isdecimal()):
         match outbox.mark(key):
             case [int(count), bytes()] if count < confirmed:
                 yield key
@@ -298,7 +298,9 @@ class Intake:
         self._clocks.warnings.clear()
         if not message.packet_id:
             problems.append(LedgerError(Code.QOS_TOO_LOW))
-        for error in {each.code: each for each in problems}.values():  # a message counts once
+        for error in {
+            problem.code: problem for problem in problems
+        }.values():  # a message counts once
             self._report(message.topic, error)
         subject = _subject(message.topic)
         for code, subjects in self._named.items():

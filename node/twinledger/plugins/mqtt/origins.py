@@ -36,13 +36,15 @@ class Origins:
     ) -> None:
         """`replay_ended` says that no earlier connection has left a part of a replay queued."""
         self.subscription_ids = {
-            each: 1 + zlib.crc32(each.encode()) % _SUBSCRIPTION_ID_MAX
-            for each in wanted
-            if any(overlap(each, other) for other in stale)
+            topic_filter: 1 + zlib.crc32(topic_filter.encode()) % _SUBSCRIPTION_ID_MAX
+            for topic_filter in wanted
+            if any(overlap(topic_filter, other) for other in stale)
         }
         self.lookalikes = 0
-        self._stale = [Pattern(each) for each in stale]
-        self._new = {number: Pattern(each) for each, number in self.subscription_ids.items()}
+        self._stale = [Pattern(topic_filter) for topic_filter in stale]
+        self._new = {
+            number: Pattern(topic_filter) for topic_filter, number in self.subscription_ids.items()
+        }
         self._unpaired = Counter[tuple[int, bool, bytes]]()
         """Messages whose copy may still come: by new filter, whether it sent them, and digest."""
         self._replay_ended, self._is_replaying = replay_ended, False

@@ -123,7 +123,9 @@ class Publisher:
         while True:
             await asyncio.sleep(_TICK_SECONDS)
             for twin_id, refusals in [*self._refusals.items()]:
-                due = [each for each in refusals.values() if each.retry_at <= time.monotonic()]
+                due = [
+                    refusal for refusal in refusals.values() if refusal.retry_at <= time.monotonic()
+                ]
                 if not due:
                     continue
                 for refusal in due:
@@ -237,9 +239,9 @@ def _state_json(twin: Twin) -> dict[str, Any]:
     """Leaves out private values, which `twin.reported` would include."""
     state: dict[str, Any] = {"twin": twin.id, "version": twin.version, "retired": twin.retired}
     for section in Section:
-        properties = [each for each in twin.properties if each.section is section]
+        properties = [stored for stored in twin.properties if stored.section is section]
         state[section.value] = {
-            path_name(each.path): value_to_json(each.value) for each in properties
+            path_name(stored.path): value_to_json(stored.value) for stored in properties
         }
     return state | name_entry(twin.id, "twin_name")
 

@@ -157,7 +157,11 @@ class Settings(OutboxSettings):
     def filters(self) -> list[str]:
         """The subscriptions: every filter that no other one covers."""
         wanted = {pattern.filter for pattern in (*self.incoming, *self.broker.subscribe)}
-        return sorted(one for one in wanted if not any(covers(w, one) for w in wanted - {one}))
+        return sorted(
+            topic_filter
+            for topic_filter in wanted
+            if not any(covers(w, topic_filter) for w in wanted - {topic_filter})
+        )
 
     @model_validator(mode="after")
     def _check(self) -> Self:
@@ -169,10 +173,10 @@ class Settings(OutboxSettings):
                 if overlap(own.filter, other.filter):
                     raise ValueError(f"{other.text} would read what is published to {own.text}")
         # A broker may deliver a message once for each subscription that it matches.
-        for one, another in combinations(self.filters, 2):
-            if overlap(one, another):
+        for first, another in combinations(self.filters, 2):
+            if overlap(first, another):
                 raise ValueError(
-                    f"a topic can match both {one} and {another}, and would arrive twice; "
+                    f"a topic can match both {first} and {another}, and would arrive twice; "
                     "add a filter that covers both to broker.subscribe"
                 )
         return self

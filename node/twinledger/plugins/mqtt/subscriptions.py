@@ -81,12 +81,16 @@ class Subscriptions:
     async def run(self, session: Session) -> NoReturn:
         """Subscribes, and then watches the filters for as long as the connection lasts."""
         missing = [
-            each
-            for each in self._wanted
-            if not session.replays_retained or each not in self._granted
+            topic_filter
+            for topic_filter in self._wanted
+            if not session.replays_retained or topic_filter not in self._granted
         ]
         # Nothing is kept for a filter that is wholly new, so it must not wait for a backlog.
-        fresh = [each for each in missing if not any(overlap(each, s) for s in self._subscribed)]
+        fresh = [
+            topic_filter
+            for topic_filter in missing
+            if not any(overlap(topic_filter, s) for s in self._subscribed)
+        ]
         if session.resumed and fresh:
             if session.replays_retained:
                 with suppress(TimeoutError):
@@ -95,14 +99,16 @@ class Subscriptions:
             await self._subscribe(session, fresh, keep_stale=True)
         else:
             fresh = []
-        rest = [each for each in missing if each not in fresh]
+        rest = [topic_filter for topic_filter in missing if topic_filter not in fresh]
         # A broker may drop what it has queued for a filter that ends, and a replay needs room.
         is_risky = session.origins.subscription_ids or (rest and session.replays_retained)
         if session.resumed and is_risky:
             await session.until_caught_up()
         await self._subscribe(session, rest)
         if self._on_subscribed and (self._granted or not self._wanted):
-            self._on_subscribed([each for each in self._wanted if each in self._granted])
+            self._on_subscribed(
+                [topic_filter for topic_filter in self._wanted if topic_filter in self._granted]
+            )
             self._on_subscribed = None
         await self._settle(session)
         seconds = 0
@@ -114,7 +120,11 @@ class Subscriptions:
             self._report_silent()
             # The session may lack a filter: the broker crashed, or the answer to a login was lost.
             trusted = sorted({*self._wanted} - {*missing})
-            if quiet := [t for t in trusted if not any(overlap(t, each) for each in self._heard)]:
+            if quiet := [
+                t
+                for t in trusted
+                if not any(overlap(t, heard_filter) for heard_filter in self._heard)
+            ]:
                 await self._subscribe(session, quiet)
                 await self._settle(session)
 
@@ -134,7 +144,7 @@ class Subscriptions:
             if await self._attempt(topic_filter, session.subscribe):
                 self._granted.add(topic_filter)
                 pending.remove(topic_filter)
-                replaces = any(overlap(topic_filter, each) for each in self._stale)
+                replaces = any(overlap(topic_filter, stale_filter) for stale_filter in self._stale)
                 if replaces and not session.limits.subscription_ids:
                     error = LedgerError(Code.FILTER_REPLACED)
                     self._outbox.problems.report(f"filter {topic_filter}", error)
@@ -149,7 +159,7 @@ class Subscriptions:
 
     async def _unsubscribe_stale(self, session: Session, pending: Collection[str]) -> None:
         for stale in self._stale:
-            if not any(overlap(stale, each) for each in pending):
+            if not any(overlap(stale, pending_filter) for pending_filter in pending):
                 self._granted.discard(stale)
                 if await self._attempt(stale, session.unsubscribe):
                     self._subscribed.remove(stale)
@@ -180,21 +190,21 @@ class Subscriptions:
     async def _note_heard(self) -> None:
         if heard := self._silent.intersection(self._heard):
             self._silent -= heard
-            for each in heard:
-                self._outbox.problems.resolve(f"filter {each}", Code.FILTER_SILENT)
+            for heard_filter in heard:
+                self._outbox.problems.resolve(f"filter {heard_filter}", Code.FILTER_SILENT)
             await self._store()
 
     def _report_silent(self) -> None:
         silent = [
-            each
-            for each in sorted(self._silent)
-            if any(covers(granted, each) for granted in self._granted)
+            topic_filter
+            for topic_filter in sorted(self._silent)
+            if any(covers(granted, topic_filter) for granted in self._granted)
         ]
         error = LedgerError(Code.FILTER_SILENT)
         if len(silent) > _SILENT_NAMED_MAX:
             error = LedgerError(Code.FILTER_SILENT, f"it is one of {len(silent)}")
-        for each in silent[:_SILENT_NAMED_MAX]:
-            self._outbox.problems.report(f"filter {each}", error)
+        for silent_filter in silent[:_SILENT_NAMED_MAX]:
+            self._outbox.problems.report(f"filter {silent_filter}", error)
 
     async def _store(self) -> None:
         marks: dict[str, Value] = {

@@ -221,7 +221,11 @@ class History:
 
         It reads backwards, so that one request serves variables whose times are far apart.
         """
-        times_us = [it for each in group for it in (each.latest_us, each.subscribed_us)]
+        times_us = [
+            time_us
+            for variable in group
+            for time_us in (variable.latest_us, variable.subscribed_us)
+        ]
         details = ua.ReadRawModifiedDetails(
             IsReadModified=False,
             StartTime=ua.get_win_epoch(),  # none, since node-opcua mistakes a reversed period
@@ -229,8 +233,8 @@ class History:
             NumValuesPerNode=_LAST_VALUES,
             ReturnBounds=False,
         )
-        results = await self._request(details, [(each, b"") for each in group])
-        cursors = zip(group, (each.ContinuationPoint for each in results), strict=True)
+        results = await self._request(details, [(variable, b"") for variable in group])
+        cursors = zip(group, (result.ContinuationPoint for result in results), strict=True)
         if unfinished := [(variable, point) for variable, point in cursors if point]:
             with suppress(Fault):  # the next request tells whether the server has failed
                 await self._request(details, unfinished, releases=True)
@@ -238,11 +242,11 @@ class History:
         for variable, result in zip(group, results, strict=True):
             own = _since_stored(variable, result)
             tied = [value for is_later, value in own if not is_later]
-            if any(each != tied[0] for each in tied):
+            if any(sample != tied[0] for sample in tied):
                 self._intake.note_tie(variable, variable.latest_us)
             elif any(is_later and not variable.is_latest(value) for is_later, value in own):
                 moved.append(variable)  # perhaps only since the subscription
-        nodes = [self._session.node_id(each.mapping.node) for each in moved]
+        nodes = [self._session.node_id(variable.mapping.node) for variable in moved]
         for variable, data in zip(moved, await self._session.read(nodes), strict=True):
             if change_of(variable, data, 0).time_us == variable.latest_us:
                 self._intake.note_tie(variable, variable.latest_us)
@@ -274,9 +278,9 @@ class History:
                 if fault.status in _TOO_MUCH and len(group) > 1:
                     self._nodes_max = len(group) // 2
                 else:
-                    for each in (*group, *waiting):
-                        if not each.is_finished:
-                            each.fail(fault.status)
+                    for unread in (*group, *waiting):
+                        if not unread.is_finished:
+                            unread.fail(fault.status)
                     return
             waiting.extendleft(stretch for stretch in reversed(group) if not stretch.is_finished)
 
@@ -285,7 +289,7 @@ class History:
         while waiting and len(group) < self._nodes_max:
             if abs(waiting[0].reached_us - group[0].reached_us) > _SPREAD_US:
                 break
-            if any(each.variable is waiting[0].variable for each in group):
+            if any(stretch.variable is waiting[0].variable for stretch in group):
                 break  # a server may keep one continuation point for a node
             group.append(waiting.popleft())
         for stretch in group:
@@ -294,17 +298,19 @@ class History:
 
     async def _read(self, group: list[_Stretch]) -> None:
         """Follows one request's continuation points. Some stretches may then need another."""
-        start_us = min(each.reached_us for each in group)
+        start_us = min(stretch.reached_us for stretch in group)
         details = ua.ReadRawModifiedDetails(
             IsReadModified=False,
             StartTime=datetime_of(start_us - start_us % _MILLISECOND_US),
-            EndTime=datetime_of(max(each.end_us for each in group) + _MILLISECOND_US),  # left out
+            EndTime=datetime_of(
+                max(stretch.end_us for stretch in group) + _MILLISECOND_US
+            ),  # left out
             NumValuesPerNode=PAGE_VALUES,
             ReturnBounds=self._has_bounds,
         )
         reading = group
         while reading:
-            results = await self._request(details, [it.cursor for it in reading])
+            results = await self._request(details, [stretch.cursor for stretch in reading])
             for stretch, result in zip(reading, results, strict=True):
                 if result.StatusCode.is_bad():
                     stretch.point = b""
@@ -313,10 +319,14 @@ class History:
                 elif not stretch.take(result):
                     stretch.finish()
             await self._intake.commit()
-            if unneeded := [each for each in reading if each.point and each.is_finished]:
+            if unneeded := [
+                stretch for stretch in reading if stretch.point and stretch.is_finished
+            ]:
                 with suppress(Fault):  # the next request tells whether the server has failed
-                    await self._request(details, [it.cursor for it in unneeded], releases=True)
-            reading = [each for each in reading if each.point and not each.is_finished]
+                    await self._request(
+                        details, [stretch.cursor for stretch in unneeded], releases=True
+                    )
+            reading = [stretch for stretch in reading if stretch.point and not stretch.is_finished]
 
     def _can_retry(self, status: int, details: ua.ReadRawModifiedDetails, count: int) -> bool:
         """Makes the next request one that the server may accept, if there is such a one."""

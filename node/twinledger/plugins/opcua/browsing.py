@@ -76,11 +76,11 @@ async def propose(settings: Settings, root: NodeName = OBJECTS) -> Proposal:
     mapped = {variable.node for variable in settings.variables}
     async with open_session(settings.server) as session:
         everything = await _Walk(session, proposal.left_out).variables_under(root)
-        nodes = [each for each in everything if each.name not in mapped]
+        nodes = [node for node in everything if node.name not in mapped]
         if len(nodes) + len(settings.variables) > VARIABLES_MAX:
             detail = f"{len(nodes):,} more variables; a connector takes {VARIABLES_MAX:,}"
             raise LedgerError(Code.TOO_LARGE, detail, next_step=_BROWSE_LESS)
-        ids = [session.node_id(each.name) for each in nodes]
+        ids = [session.node_id(node.name) for node in nodes]
         values = await session.read(ids)
         units = await read_units(session, ids)
     proposal.left_out["mapped already"] = len(everything) - len(nodes)
@@ -155,7 +155,7 @@ class _Walk:
             more = ua.BrowseNextRequest()
             more.Parameters.ReleaseContinuationPoints = False
             more.Parameters.ContinuationPoints = [
-                it.ContinuationPoint for it in results if it.ContinuationPoint
+                result.ContinuationPoint for result in results if result.ContinuationPoint
             ]
             results = await self._session.results(more, ua.BrowseNextResponse, len(parents))
 

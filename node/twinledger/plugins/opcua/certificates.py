@@ -140,11 +140,12 @@ def _fault(certificate: x509.Certificate, ca_file: Path, host: str) -> str:
         return "was not issued by an authority in server.ca_file"
     now = datetime.now(UTC)
     if not all(
-        it.not_valid_before_utc <= now <= it.not_valid_after_utc for it in (certificate, authority)
+        checked.not_valid_before_utc <= now <= checked.not_valid_after_utc
+        for checked in (certificate, authority)
     ):
         return "or its authority has expired, or is not valid yet"
     names = _alternative_names(certificate)
-    hosts = [each.lower() for each in names.get_values_for_type(x509.DNSName)]
+    hosts = [name.lower() for name in names.get_values_for_type(x509.DNSName)]
     hosts += map(str, names.get_values_for_type(x509.IPAddress))
     with suppress(ValueError):
         host = str(ipaddress.ip_address(host))

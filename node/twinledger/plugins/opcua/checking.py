@@ -71,23 +71,25 @@ async def _check_variables(
 ) -> list[Result]:
     subscription = await Subscription.create(session, settings.server)
     faults = await subscription.give_units(variables)
-    faults |= await subscription.add([each for each in variables if each not in faults])
-    usable = [each for each in variables if each not in faults]
-    nodes = [session.node_id(each.mapping.node) for each in usable]
+    faults |= await subscription.add([variable for variable in variables if variable not in faults])
+    usable = [variable for variable in variables if variable not in faults]
+    nodes = [session.node_id(variable.mapping.node) for variable in usable]
     not_good = 0
     for variable, data in zip(usable, await session.read(nodes), strict=True):
         if error := lasting_error(variable, data):
             faults[variable] = error
         elif isinstance(change_of(variable, data, platform.now_us()).outcome, LedgerError):
             not_good += 1
-    levels = [it.to_python() for it in await session.read(nodes, AttributeIds.UserAccessLevel)]
+    levels = [
+        level.to_python() for level in await session.read(nodes, AttributeIds.UserAccessLevel)
+    ]
     without = sum(not (isinstance(level, int) and level & _HISTORY_READ) for level in levels)
     remarks = [f"{len(variables) - len(faults):,} of {len(variables):,} can be recorded"]
     if not_good:
         remarks.append(f"no good value now: {not_good:,}")
     if without:
         remarks.append(f"no history, so an outage leaves a gap: {without:,}")
-    if unqueued := sum(each.queue_size == 1 for each in usable):
+    if unqueued := sum(variable.queue_size == 1 for variable in usable):
         remarks.append(f"no queue, so quick changes are not seen: {unqueued:,}")
     return [("the variables", "; ".join(remarks)), *_listed(faults)]
 
@@ -111,7 +113,7 @@ async def _check_twins(
             faults[variable] = error
         if variable.unit and variable.has_other_unit and not destination.takes_unit():
             faults[variable] = unit_error(variable)
-    if count := sum(_lacks_unit(each) for each in destinations if each.twin):
+    if count := sum(_lacks_unit(destination) for destination in destinations if destination.twin):
         remark = f"bare numbers, without a unit in a model or in {UNITS}NAME: {count:,}"
         results.append(("the units", remark))
     return [*results, *_listed(faults), ("the readings", privacy_remark(settings))]
@@ -134,7 +136,7 @@ def _listed(faults: Mapping[Variable, LedgerError]) -> Iterator[Result]:
     for variable, error in faults.items():
         by_code[error.code].append(variable)
     for code, variables in by_code.items():
-        yield from ((each.label, faults[each]) for each in variables[:_FAULTS_LISTED])
+        yield from ((variable.label, faults[variable]) for variable in variables[:_FAULTS_LISTED])
         if more := variables[_FAULTS_LISTED:]:
             yield plural(len(more), "more variable"), LedgerError(code)
 
@@ -170,13 +172,22 @@ async def create_twins(settings: Settings, identity: Identity) -> tuple[list[str
         missing = sorted(_missing_twins(destinations))
         await _refuse_doubtful_twins(ledger, settings, destinations)
         await resume(
-            ledger, bare := [it for it in destinations if _lacks_unit(it) and not it.model]
+            ledger,
+            bare := [
+                destination
+                for destination in destinations
+                if _lacks_unit(destination) and not destination.model
+            ],
         )
         declared = declared_paths(settings.outbox.public)
         declared_units = []
         undeclared_units = []
         private: _PrivateUnits = defaultdict(dict)
-        for destination in (it for it in bare if not (it.is_hidden or it.variable.latest_us)):
+        for destination in (
+            destination
+            for destination in bare
+            if not (destination.is_hidden or destination.variable.latest_us)
+        ):
             twin_id = destination.variable.twin
             unit = {UNITS + destination.variable.name: destination.variable.unit}
             if (readers := _readers(settings, destination)) is not None:
@@ -262,4 +273,6 @@ def _readers(settings: Settings, destination: Destination) -> tuple[str, ...] | 
     if not any(section.is_private() for section in sections):
         return None
     readers = next((section.readers for section in sections if section.readers is not None), ())
-    return tuple(each for each in readers if not is_custodian(each))  # only a series may have it
+    return tuple(
+        reader for reader in readers if not is_custodian(reader)
+    )  # only a series may have it

@@ -81,7 +81,9 @@ class Destination:
             time_us = max(at_us for at_us, _ in values)
             last = [value for at_us, value in values if at_us == time_us]
             # The twin may have got its model after that value.
-            variable.resume_from(time_us, lambda it: it in last or self._as_stored(it) in last)
+            variable.resume_from(
+                time_us, lambda candidate: candidate in last or self._as_stored(candidate) in last
+            )
         for content in twin.opened if twin else ():
             if content.error and content.path == f"{Section.REPORTED}/{UNITS}{variable.name}":
                 if content.error.code in _PASSING:
@@ -97,9 +99,13 @@ class Destination:
         values = list[tuple[int, Any]]()
         if self.variable.kind is Kind.PROPERTY:
             own = (
-                it for it in twin.properties if (it.section, it.path) == (Section.REPORTED, name)
+                stored
+                for stored in twin.properties
+                if (stored.section, stored.path) == (Section.REPORTED, name)
             )
-            return [(at_us, it.value) for it in own if (at_us := it.origin.observed_at_us)]
+            return [
+                (at_us, stored.value) for stored in own if (at_us := stored.origin.observed_at_us)
+            ]
         public = [series for series in twin.series if series.name == name]
         private = [
             latest_sample for latest_sample in twin.private_latest if latest_sample.name == name
@@ -160,15 +166,15 @@ async def look_up(ledger: Ledger, variables: Iterable[Variable]) -> list[Destina
         except LedgerError as error:
             if error.code not in (Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
                 raise
-            for each in by_twin[twin_id]:
-                each.is_hidden = error.code is Code.ACCESS_DENIED
+            for target in by_twin[twin_id]:
+                target.is_hidden = error.code is Code.ACCESS_DENIED
             return
         model = await planner_of(ledger).models.get(twin.model)
         reported = twin.reported
-        for each in by_twin[twin_id]:
-            each.twin = twin
-            each.model = model
-            each.reported = reported
+        for target in by_twin[twin_id]:
+            target.twin = twin
+            target.model = model
+            target.reported = reported
 
     await ledger.linearize()
     with redirected(lambda _warning: None):  # about periods that no position depends on

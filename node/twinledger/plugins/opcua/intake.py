@@ -94,8 +94,12 @@ class Intake:
                 runs[variable] = own[:count]
                 if own[count:]:
                     rest[variable] = own[count:]
-            ends = {it: own[0] for it, own in runs.items() if self._is_behind(it, own[0])}
-            quiet = [it for it, own in runs.items() if _is_quiet(it, own[0])]
+            ends = {
+                variable: own[0]
+                for variable, own in runs.items()
+                if self._is_behind(variable, own[0])
+            }
+            quiet = [variable for variable, own in runs.items() if _is_quiet(variable, own[0])]
             if ends or quiet:
                 await backfill(ends, quiet)
             for variable, own in runs.items():
@@ -270,7 +274,9 @@ class Intake:
         """Ends those that have been quiet, also of a variable that has not changed since."""
         self._problems.resolve(_VARIABLES, quiet_seconds=_QUIET_SECONDS)
         quiet_since = time.monotonic() - _QUIET_SECONDS
-        for variable in [it for it, since in self._recovered.items() if since <= quiet_since]:
+        for variable in [
+            variable for variable, since in self._recovered.items() if since <= quiet_since
+        ]:
             del self._recovered[variable]
             self._problems.resolve(variable.label, quiet_seconds=_QUIET_SECONDS)
         if not self._troubled:

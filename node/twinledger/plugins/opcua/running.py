@@ -195,15 +195,23 @@ class _Connector:
         """Adds the variables that are ready. For the others it asks the ledger, for a while."""
         asked_us = platform.now_us() + subscription.lead_us
         refused = await subscription.give_units(variables)
-        if unready := [it for it in variables if it not in refused and not self._is_ready(it)]:
+        if unready := [
+            variable
+            for variable in variables
+            if variable not in refused and not self._is_ready(variable)
+        ]:
             if self._asking is None or self._asking.done():
                 if self._asking:
                     self._asking.result()
                 self._asking = asyncio.create_task(self._ask_ledger(unready))
             await asyncio.wait([self._asking], timeout=wait_seconds)
-        waiting = {each for each in unready if not self._is_ready(each)}
-        refused |= {each: unit_error(each) for each in waiting if each.has_position}
-        ready = [each for each in variables if each not in refused and each not in waiting]
+        waiting = {variable for variable in unready if not self._is_ready(variable)}
+        refused |= {variable: unit_error(variable) for variable in waiting if variable.has_position}
+        ready = [
+            variable
+            for variable in variables
+            if variable not in refused and variable not in waiting
+        ]
         for variable in {*ready} - self._fresh:
             variable.count_wait(subscription.lead_us)
         self._fresh.clear()
@@ -216,7 +224,9 @@ class _Connector:
             self._problems.report(variable.label, error)
         if not refused:
             self._problems.resolve(OTHERS, Code.VARIABLE_UNUSABLE)
-        self._absent = [each for each in variables if each in refused or each in waiting]
+        self._absent = [
+            variable for variable in variables if variable in refused or variable in waiting
+        ]
 
     def _is_ready(self, variable: Variable) -> bool:
         has_fitting_unit = (
@@ -228,11 +238,11 @@ class _Connector:
         new = list[Destination]()
         try:
             async with ledger_of(self._settings, self._identity) as ledger:
-                for each in await look_up(ledger, variables):
-                    if each.takes_unit():
-                        self._accepted_units[each.variable] = each.variable.unit
-                    if not each.variable.has_position:
-                        new.append(each)
+                for checked in await look_up(ledger, variables):
+                    if checked.takes_unit():
+                        self._accepted_units[checked.variable] = checked.variable.unit
+                    if not checked.variable.has_position:
+                        new.append(checked)
                 await resume(ledger, new)
         except LedgerError as error:
             if not all(variable.has_position for variable in variables):

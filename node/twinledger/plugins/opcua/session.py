@@ -139,8 +139,10 @@ class Session:
     async def introduce(self) -> None:
         """Reads the server's limits, times and namespaces. It can be called again."""
         stated = await self._values(_LIMIT_NODES)
-        usable = (it if isinstance(it, int) and it > 0 else _OPERATIONS_MAX for it in stated)
-        self.limits = Limits(*(min(each, _OPERATIONS_MAX) for each in usable))
+        usable = (
+            limit if isinstance(limit, int) and limit > 0 else _OPERATIONS_MAX for limit in stated
+        )
+        self.limits = Limits(*(min(limit, _OPERATIONS_MAX) for limit in usable))
         times = ObjectIds.Server_ServerStatus_StartTime, ObjectIds.Server_ServerStatus_CurrentTime
         namespaces, started, now = await self._values((ObjectIds.Server_NamespaceArray, *times))
         with _typed_errors(self._server):
@@ -210,7 +212,7 @@ class Session:
         return values
 
     async def _values(self, numbers: Sequence[Any]) -> list[Any]:
-        return [each.to_python() for each in await self.read([*map(ua.NodeId, numbers)])]
+        return [value.to_python() for value in await self.read([*map(ua.NodeId, numbers)])]
 
 
 @asynccontextmanager
@@ -263,11 +265,12 @@ async def _secure(client: Client, server: ServerSection) -> None:
         for endpoint in endpoints
         if endpoint.SecurityMode == mode
     }
-    policy = next((each for each in _POLICIES if each.URI in offers), None)
+    policy = next((policy for policy in _POLICIES if policy.URI in offers), None)
     if not (policy if own else offers):
         offered = {
-            f"{it.SecurityMode.name.rstrip('_')} by {str(it.SecurityPolicyUri).rpartition('#')[2]}"
-            for it in endpoints
+            f"{endpoint.SecurityMode.name.rstrip('_')} by "
+            f"{str(endpoint.SecurityPolicyUri).rpartition('#')[2]}"
+            for endpoint in endpoints
         }
         detail = (
             f'it offers nothing that is safe for security = "{server.security}", only '

@@ -93,7 +93,9 @@ class Subscription:
                 refused[variable] = LedgerError(
                     Code.VARIABLE_UNUSABLE, "the server lacks its namespace"
                 )
-        asked = [each for each in variables if each not in refused and not each.unit]
+        asked = [
+            variable for variable in variables if variable not in refused and not variable.unit
+        ]
         for variable, unit in (await self._read_units(asked)).items():
             if isinstance(unit, LedgerError):
                 refused[variable] = unit
@@ -104,10 +106,12 @@ class Subscription:
     async def _read_units(self, variables: Sequence[Variable]) -> dict[Variable, str | LedgerError]:
         """A variable that is missing has no unit either, which must not pass for a change of it."""
         session = self._session
-        nodes = {each: session.node_id(each.mapping.node) for each in variables}
+        nodes = {variable: session.node_id(variable.mapping.node) for variable in variables}
         units = dict(zip(variables, await read_units(session, [*nodes.values()]), strict=True))
-        bare = [each for each in variables if each.stored_unit and units[each] == ""]
-        classes = await session.read([nodes[each] for each in bare], AttributeIds.NodeClass)
+        bare = [
+            variable for variable in variables if variable.stored_unit and units[variable] == ""
+        ]
+        classes = await session.read([nodes[variable] for variable in bare], AttributeIds.NodeClass)
         for variable, data in zip(bare, classes, strict=True):
             if data.StatusCode is not None and data.StatusCode.value in NO_SUCH_NODE:
                 units[variable] = refusal_of(data.StatusCode.value)
@@ -133,7 +137,7 @@ class Subscription:
 
     async def check_units(self, variables: Collection[Variable]) -> None:
         """Ends the subscription if the server has changed the unit of one of its variables."""
-        asked = [each for each in variables if not each.mapping.unit]
+        asked = [variable for variable in variables if not variable.mapping.unit]
         for variable, unit in (await self._read_units(asked)).items():
             if isinstance(unit, str) and not is_same_unit(unit, variable.unit):
                 raise unavailable(f"it has changed the unit of {variable.label}")

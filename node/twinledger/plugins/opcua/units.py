@@ -42,7 +42,9 @@ async def read_units(session: Session, nodes: Sequence[ua.NodeId]) -> list[str |
         request = ua.TranslateBrowsePathsToNodeIdsRequest()
         request.Parameters.BrowsePaths = [*map(_path_to_unit, batch)]
         paths = await session.results(request, ua.TranslateBrowsePathsToNodeIdsResponse, len(batch))
-        values = iter(await session.read([it.Targets[0].TargetId for it in paths if it.Targets]))
+        values = iter(
+            await session.read([path.Targets[0].TargetId for path in paths if path.Targets])
+        )
         for path in paths:
             if path.Targets:
                 units.append(_unit(next(values)))

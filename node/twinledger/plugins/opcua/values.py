@@ -162,4 +162,4 @@ def _reading(variable: Variable, time_us: int, variant: ua.Variant) -> Reading |
 
 def _converted(value: Any, conversion: Any) -> Value:
     is_array = isinstance(value, list)
-    return [_converted(each, conversion) for each in value] if is_array else conversion(value)
+    return [_converted(item, conversion) for item in value] if is_array else conversion(value)

@@ -119,7 +119,10 @@ class Variable:
         self.unit = ""
         self.subscribed_us = 0
         self.queue_size = 1
-        self.gaps = [Gap(self.kind, *row[1:3], *it) for it in mark(_GAPS + self.subject) or ()]
+        self.gaps = [
+            Gap(self.kind, *row[1:3], *stored_gap)
+            for stored_gap in mark(_GAPS + self.subject) or ()
+        ]
         self._stored_gaps = [*self.gaps]
         self._value: Value = None
         """The value at `latest_us`, if this process has seen it."""

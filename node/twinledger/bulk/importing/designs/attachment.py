@@ -60,7 +60,9 @@ async def plan_attachment(
     """
     design, name = revision.design, revision.file.design.attachment_name
     contents = design.twin.contents if design.twin else ()
-    stored = [it for it in contents if it.path == f"{FILE}/{name}" and not it.erased]
+    stored = [
+        content for content in contents if content.path == f"{FILE}/{name}" and not content.erased
+    ]
     if not asked:
         if stored and any(write.twins[0] == design.id for write in comparison.firsts):
             text = f"the file that is attached to {design.name} is of an earlier revision."
@@ -102,7 +104,7 @@ async def _plan_grants(
         ]
         is_decided = any(Permission.READ in rule.permissions for rule in its)
         # A grant would replace the one at its path, and a denial is the owner's decision.
-        free = [each for each in ("", file_path) if all(rule.path != each for rule in its)]
+        free = [path for path in ("", file_path) if all(rule.path != path for rule in its)]
         if reader != f"member:{member}" and free and not is_decided:
             right = operations.rule(reader, [Permission.READ], path=free[0])
             revision.plan(comparison, operations.put_rule(design.id, right), design.id, "files", 0)

@@ -111,7 +111,9 @@ async def choose_design(
         placeholder: marks_of(existing.get(placeholder), file.design.top)[0]
         for placeholder in file.placeholders
     }
-    refuse_placeholders(file, {it for it, owner in marks.items() if owner not in ("", design.id)})
+    refuse_placeholders(
+        file, {twin_id for twin_id, owner in marks.items() if owner not in ("", design.id)}
+    )
     return design
 
 
@@ -139,7 +141,7 @@ def _recognised(
     for design in sorted(known, key=rank, reverse=True):
         if design.digests[-1:] == (file.version.digest,):
             return design
-        kept, shared = (len(design.elements & each) for each in (file.elements, leaves))
+        kept, shared = (len(design.elements & elements) for elements in (file.elements, leaves))
         is_same = design.id == new.id or kept == design.size == len(file.elements)
         is_most = 2 * kept > design.size and shared > 0
         if (is_same or (is_most and is_namesake(design))) and not file.placeholders:

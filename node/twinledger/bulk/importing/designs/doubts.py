@@ -34,7 +34,7 @@ def stop_if_doubtful(comparison: Comparison, revision: Revision) -> None:
         elements = dropped.union(revision.removed, revision.heirs)
         counts = {"element": len(elements), "relationship": len(revision.links.removed)}
         changed = revision.own & comparison.differences.keys()
-        counts["value"] = sum(_lost_values(comparison, file, each) for each in changed)
+        counts["value"] = sum(_lost_values(comparison, file, twin_id) for twin_id in changed)
         if not (lost := [plural(count, noun) for noun, count in counts.items() if count]):
             return
         reason = f"lacks {', '.join(lost)} of the design {design.name}, and {reason}"
@@ -83,10 +83,10 @@ def _lost_values(comparison: Comparison, file: DesignFile, twin_id: str) -> int:
 def _plain_values(path: str, value: object) -> Iterator[Hashable]:
     """Yields each value with its path, which is the same for one blank node as for several."""
     if isinstance(value, dict):
-        for key, each in value.items():
-            yield from _plain_values(f"{path}/{key}", each)
+        for key, member in value.items():
+            yield from _plain_values(f"{path}/{key}", member)
     elif isinstance(value, list):
-        for each in value:
-            yield from _plain_values(path, each)
+        for member in value:
+            yield from _plain_values(path, member)
     else:
         yield path, identity(value)

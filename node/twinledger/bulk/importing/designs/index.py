@@ -106,7 +106,10 @@ class DesignIndex:
 
     def heading(self, file: str, size: int, version: Version) -> operations.Operation:
         """Returns the operation that creates the twin, or notes its latest file."""
-        digests = [*(each for each in self.digests if each != version.digest), version.digest]
+        digests = [
+            *(other_digest for other_digest in self.digests if other_digest != version.digest),
+            version.digest,
+        ]
         latest: dict[str, str | int] = {"file": file, "elements": size}
         latest[_DIGESTS] = " ".join(digests[-_DIGESTS_MAX:])
         if version.exported or self.exported:
@@ -126,7 +129,7 @@ class DesignIndex:
         for path, part in parts.items():
             if stored.get(path) != part:
                 yield operations.update_twin(self.id, set={path: part})
-        if outdated := [it for it in stored if it.startswith(_SHARED) and it not in parts]:
+        if outdated := [path for path in stored if path.startswith(_SHARED) and path not in parts]:
             yield operations.update_twin(self.id, delete=outdated)
 
 
@@ -142,7 +145,7 @@ async def design_ids(reads: Reads, prefix: str = PREFIX) -> list[str]:
 
 
 def _words(twin: Twin, prefix: str) -> frozenset[str]:
-    parts = (str(it) for path, it in twin.reported.items() if path.startswith(prefix))
+    parts = (str(value) for path, value in twin.reported.items() if path.startswith(prefix))
     return frozenset(word for part in parts for word in part.split())
 
 

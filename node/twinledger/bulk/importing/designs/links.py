@@ -44,7 +44,9 @@ class Links:
         self.added: defaultdict[Group, list[Link]] = defaultdict(list)
         self.groups: dict[str, Group] = {}
         in_groups = {
-            (it[0], it[1], it[2].rpartition("-")[0]): it[2] for it in stored if _is_group(it)
+            (link[0], link[1], link[2].rpartition("-")[0]): link[2]
+            for link in stored
+            if _is_group(link)
         }
         for link in wanted:
             source, name, target = link
@@ -55,7 +57,7 @@ class Links:
             else:
                 self.added[Group(name, target)].append(link)
         kept = {(source, name, target) for (source, name, _), target in self.targets.items()}
-        self.removed: list[Link] = sorted(each for each in stored if each not in kept)
+        self.removed: list[Link] = sorted(link for link in stored if link not in kept)
 
     def _stem(self, name: str, target: str) -> str:
         return _GROUP + digest([self._design_id, name, target], 16)

@@ -55,12 +55,20 @@ class Ownership:
         self._taken.update(own)
         in_files = (design_file.elements for _, design_file in self.files.values())
         await self.look_up(absent := design.elements.difference(self.refused, *in_files))
-        left = {it for it in absent if marks_of(existing.get(it), top)[0] == design.id}
-        left = {each for each in left if not existing[each].retired}
+        left = {
+            twin_id for twin_id in absent if marks_of(existing.get(twin_id), top)[0] == design.id
+        }
+        left = {twin_id for twin_id in left if not existing[twin_id].retired}
         kept = await self._holders(left)
         # The design of another member would lack the right to change the element.
-        heirs = {it: holder for it, holder in kept.items() if holder.member == existing[it].owner}
-        lacking = {it for it in left - kept.keys() if not marks_of(existing[it], top)[1]}
+        heirs = {
+            twin_id: holder
+            for twin_id, holder in kept.items()
+            if holder.member == existing[twin_id].owner
+        }
+        lacking = {
+            twin_id for twin_id in left - kept.keys() if not marks_of(existing[twin_id], top)[1]
+        }
         unsure = lacking if lacking and await role_of(self.client) is not Role.ADMIN else set[str]()
         gone = left.difference(kept, unsure)
         stored = {*self._own_links(design, file, own), *self._lost_links(design, left, gone, heirs)}

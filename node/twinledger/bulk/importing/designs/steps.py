@@ -73,7 +73,7 @@ class Revisions:
             files[design.id] = design, file
         refused = {*staging.refused_twins, *staging.stand_ins}
         ownership = Ownership(self._client, self._existing, self._look_up, files, refused)
-        self.revisions = [await ownership.revision(*each) for each in files.values()]
+        self.revisions = [await ownership.revision(*design_file) for design_file in files.values()]
         incoming = await self._incoming()
         for revision in self.revisions:
             revision.links.route(incoming, limit)
@@ -81,7 +81,9 @@ class Revisions:
 
     async def _incoming(self) -> Counter[str]:
         """Returns how many relationships lead to each twin, once the removed ones are gone."""
-        incoming = Counter(it for each in self.revisions for it in each.links.targets.values())
+        incoming = Counter(
+            target for revision in self.revisions for target in revision.links.targets.values()
+        )
         gains = Counter[str]()
         for revision in self.revisions:
             for (_, target), links in revision.links.added.items():
@@ -125,7 +127,9 @@ class Revisions:
             return replace(entry, reported={**entry.reported, **mark})
         twin = whole(self._existing.get(twin_id))
         known = twin.reported if twin else self._staging.twins[twin_id][0].reported
-        differing = (identity(known.get(key)) != identity(it) for key, it in entry.reported.items())
+        differing = (
+            identity(known.get(key)) != identity(value) for key, value in entry.reported.items()
+        )
         if count := sum(differing):
             comparison.losses[_SHARED_VALUES] += count
         return bare_entry(entry.position, entry.id)
@@ -134,7 +138,11 @@ class Revisions:
         self, comparison: Comparison, planner: RelationshipComparison
     ) -> Iterator[Callable[[], None]]:
         """Yields the step that plans each relationship of the import."""
-        targets = {link: it for each in self.revisions for link, it in each.links.targets.items()}
+        targets = {
+            link: target
+            for revision in self.revisions
+            for link, target in revision.links.targets.items()
+        }
         for link, position in self._staging.relationships.items():
             if link in targets or position.file not in self._staging.designs:
                 yield partial(planner.add, *link[:2], targets.get(link, link[2]), position)
@@ -150,7 +158,7 @@ class Revisions:
 
     def conclude(self, comparison: Comparison) -> None:
         """Plans the designs' own twins and the removals, and adds the summaries."""
-        taken = {it for each in self.revisions for it in each.own}
+        taken = {twin_id for revision in self.revisions for twin_id in revision.own}
         for revision in self.revisions:
             summary = summary_of(comparison, revision)
             if revision.plan_design(comparison, has_changes=summary.has_changes):

@@ -25,7 +25,7 @@ def summary_of(comparison: Comparison, revision: Revision) -> DesignRevision:
 
     top, links = revision.file.design.top, revision.links
     changes = defaultdict[str, list[str]](list)
-    for link in (it for each in links.added.values() for it in each):
+    for link in (link for added in links.added.values() for link in added):
         if link[0] in comparison.revised:
             changes[link[0]].append(f"now {_words(comparison, link)}")
     for link in links.removed:
@@ -41,7 +41,10 @@ def summary_of(comparison: Comparison, revision: Revision) -> DesignRevision:
             changed.append(element(twin_id, *words))
         else:
             unchanged += 1
-    kept = {it: f"the design {holder.name} still has it" for it, holder in revision.kept.items()}
+    kept = {
+        twin_id: f"the design {holder.name} still has it"
+        for twin_id, holder in revision.kept.items()
+    }
     kept |= dict.fromkeys(revision.unsure, _UNSURE)
     return DesignRevision(
         file=revision.file.design.base_name,
@@ -53,7 +56,7 @@ def summary_of(comparison: Comparison, revision: Revision) -> DesignRevision:
         removed=tuple(map(element, revision.removed)),
         unchanged=unchanged,
         shared=len(revision.file.elements - revision.own),
-        kept=tuple(element(it, kept[it], *changes[it]) for it in sorted(kept)),
+        kept=tuple(element(twin_id, kept[twin_id], *changes[twin_id]) for twin_id in sorted(kept)),
     )
 
 

@@ -52,7 +52,9 @@ def creation(twin_id: str, model: str, values: Iterable[tuple[Key, Any]] = ()) -
 
 def plain_creation(twin_id: str, model: str, reported: Mapping[str, Any]) -> Operation:
     """Does the same with reported values."""
-    return creation(twin_id, model, (((Section.REPORTED, k), it) for k, it in reported.items()))
+    return creation(
+        twin_id, model, (((Section.REPORTED, k), value) for k, value in reported.items())
+    )
 
 
 @lru_cache(_CACHED_MAX)
@@ -67,8 +69,8 @@ class PlainCosts:
 
     def __init__(self, limits: Limits) -> None:
         self._limits = limits
-        self._of_label = lru_cache(_CACHED_MAX)(lambda it: self._measured(it, {}))
-        self._of_path = lru_cache(_CACHED_MAX)(lambda it: self._added(it, 0))
+        self._of_label = lru_cache(_CACHED_MAX)(lambda value: self._measured(value, {}))
+        self._of_path = lru_cache(_CACHED_MAX)(lambda value: self._added(value, 0))
         self._of_paths = lru_cache(_CACHED_MAX // 16)(self._of_all)
         has_lists = limits.max_value_depth > 0
         self._item_work = has_lists and self._added("a", [0]).work - self._of_path("a").work
@@ -95,7 +97,9 @@ class PlainCosts:
 
     def _of_all(self, paths: tuple[str, ...]) -> Cost | None:
         """Returns None if a path lies below another, or may hold a position."""
-        if any(map(degrees_of, paths)) or {*paths} & {it for p in paths for it in paths_above(p)}:
+        if any(map(degrees_of, paths)) or {*paths} & {
+            parent for p in paths for parent in paths_above(p)
+        }:
             return None
         size, work = total(map(self._of_path, paths))
         return Cost(size + _VALUE_BYTES * len(paths), work)

@@ -197,7 +197,9 @@ class TwinComparison:
         comparison = self._comparison
         if not (top := comparison.revised.get(twin.id)):  # an element may change its class
             self._check_model(twin, entries)
-        stored: _Values = {(each.section, each.path): each.value for each in twin.properties}
+        stored: _Values = {
+            (stored.section, stored.path): stored.value for stored in twin.properties
+        }
         values = self._values(twin.id, entries)
         added = 0
         differences = list[str]()
@@ -281,7 +283,9 @@ class TwinComparison:
         for key in left_out:
             del values[key]
         for section, path in values:
-            if above := next((it for it in paths_above(path) if (section, it) in values), None):
+            if above := next(
+                (parent for parent in paths_above(path) if (section, parent) in values), None
+            ):
                 raise _RefusedError(_BELOW, f"{path_name(path)} and {path_name(above)}")
         return values
 
@@ -330,14 +334,14 @@ def _outdated(stored: _Values, values: _Values, top: str) -> list[Key]:
         for key in stored
         if key not in values
         and _is_revised(key, top)
-        and not any(type(values.get((key[0], it))) is dict for it in paths_above(key[1]))
+        and not any(type(values.get((key[0], parent))) is dict for parent in paths_above(key[1]))
     ]
 
 
 def _difference(key: Key, previous: Any, value: Any, digests: Mapping[str, str]) -> str:
     if key[1] in digests and ABSENT not in (previous, value):
         return digests[key[1]]
-    old, new = ("nothing" if it is ABSENT else value_text(it) for it in (previous, value))
+    old, new = ("nothing" if side is ABSENT else value_text(side) for side in (previous, value))
     return f"{path_name(key[1])} from {old} to {new}"
 
 

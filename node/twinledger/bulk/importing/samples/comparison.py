@@ -124,7 +124,7 @@ class SampleComparison:
         for unit in series.units:
             comparison.note_unit(series.path, unit, model_unit)
         if model_unit and (
-            series.lacks_unit or any(is_unstated(it, model_unit) for it in series.units)
+            series.lacks_unit or any(is_unstated(unit, model_unit) for unit in series.units)
         ):
             comparison.assume_unit(series.path, model_unit)
         as_written = model is not None and model.word_kind(Slot.SERIES, series.path) is str
@@ -137,7 +137,7 @@ class SampleComparison:
                 cause = "the twin is retired, and takes no samples"
                 self._refuse(self._position(new[0], 0), cause, str(series), count=count)
             else:
-                new = [it for hour in new if (it := self._on_route(series, hour)).lines]
+                new = [routed for hour in new if (routed := self._on_route(series, hour)).lines]
                 new = self._takeable(series, new)
                 spool.add_outgoing(series.number, new)
                 comparison.new["samples"] += sum(len(hour.lines) for hour in new)
@@ -159,14 +159,14 @@ class SampleComparison:
     ) -> list[Hour]:
         if not refusals:
             return hours
-        by_start = {start_of(it): it for it in hours}
+        by_start = {start_of(hour): hour for hour in hours}
         refused = defaultdict[int, set[int]](set)
         for run, error in refusals:
             refused[start := hour_of(run.samples.times_us[0])].update(run.sources)
             position = self._position(by_start[start], run.sources[0])
             self._refuse(position, private_cause_of(error), error.detail, count=len(run.sources))
         kept = (_without(hour, refused[start]) for start, hour in by_start.items())
-        return [each for each in kept if each.lines]
+        return [hour for hour in kept if hour.lines]
 
     async def _new_private(
         self, private: "PrivatePlan", series: StagedSeries, hours: list[Hour]
@@ -177,13 +177,15 @@ class SampleComparison:
         new = []
         for hour in hours:
             rest = self._missing(series, hour, held.by_hour.get(start_of(hour), ()), held.former)
-            unseen = {at for it in held.unseen for at, us in enumerate(rest.times_us) if us in it}
+            unseen = {
+                at for span in held.unseen for at, us in enumerate(rest.times_us) if us in span
+            }
             if unseen:
                 self._refuse(
                     self._position(rest, min(unseen)), _UNSEEN, str(series), count=len(unseen)
                 )
             new.append(_without(rest, unseen))
-        return [each for each in new if each.lines]
+        return [hour for hour in new if hour.lines]
 
     def _fault(self, series: StagedSeries) -> str:
         """Returns why no sample of a series can be recorded, if so."""
@@ -203,7 +205,7 @@ class SampleComparison:
     def _public_fault(self, series: StagedSeries) -> str:
         comparison, twin_id = self._comparison, series.twin_id
         twin = whole(comparison.existing.get(twin_id))
-        known = [each.name for each in twin.series] if twin else []
+        known = [stored.name for stored in twin.series] if twin else []
         if twin and not comparison.is_public and (doubt := self._doubt_of_public(series, twin)):
             return doubt
         if series.path not in known:
@@ -218,7 +220,7 @@ class SampleComparison:
             return _PRIVATE
         if self._private and self._private.may_be_oversight(series):
             return _BESIDE_PRIVATE
-        is_new = all(each.name != series.path for each in twin.series)
+        is_new = all(stored.name != series.path for stored in twin.series)
         return _BESIDE_PRIVATE if is_new and twin.contents else ""
 
     def _mixed_units(self, series: StagedSeries) -> str:
@@ -264,7 +266,7 @@ class SampleComparison:
         headers = defaultdict[str, list[str]](list)
         for twin_id, path in staging.series:
             headers[twin_id].append(staging.naming.header(path))
-        return {twin_id: frozenset(each) for twin_id, each in headers.items()}
+        return {twin_id: frozenset(names) for twin_id, names in headers.items()}
 
     def _refuse(
         self, position: Position, cause: str, detail: str, cells: Sequence[str] = (), count: int = 1
@@ -283,7 +285,7 @@ class SampleComparison:
             self._refuse(position, route.closed[stage], str(series), count=count)
         route.used |= {*stages} - {PRESENT, *route.closed}
         kept = []
-        for index in (index for index, it in enumerate(stages) if it not in route.closed):
+        for index in (index for index, stage in enumerate(stages) if stage not in route.closed):
             if (series.path, hour.files[index], hour.lines[index]) in route.swapped:
                 cause = (
                     "it would pass a later sample of the same time, which needs an earlier model"
@@ -315,7 +317,7 @@ class SampleComparison:
             return hour
         model_unit = model.unit_of(Slot.SERIES, series.path)
         with suppress(LedgerError):  # the loop below finds the samples
-            if all(not route and to_model(each, model_unit) is SAME for each in series.units):
+            if all(not route and to_model(unit, model_unit) is SAME for unit in series.units):
                 value_type = model.compiled.series_type(series.path)
                 is_plain = value_type.text == "double" and {*map(type, hour.values)} == {float}
                 for value in () if is_plain else hour.values:
@@ -357,7 +359,7 @@ class SampleComparison:
                 self._refuse(position, _PRUNED, str(series), count=len(hour.lines))
             else:
                 new.append(self._missing(series, hour, of_hour, former))
-        return [each for each in new if each.lines]
+        return [hour for hour in new if hour.lines]
 
     def _missing(
         self, series: StagedSeries, hour: Hour, recorded: Recorded, former: FormerSamples
@@ -385,7 +387,7 @@ class SampleComparison:
             indexes = [*group]
             if not self._settle(series, hour, indexes, *clashes[indexes[-1]]):
                 left_out.update(indexes)
-        return selected(hour, [each for each in lacking if each not in left_out])
+        return selected(hour, [index for index in lacking if index not in left_out])
 
     def _settle(
         self, series: StagedSeries, hour: Hour, indexes: list[int], clash: Clash, others: list[Any]
@@ -423,7 +425,7 @@ class SampleComparison:
 
 def _without(hour: Hour, indexes: set[int]) -> Hour:
     return (
-        selected(hour, [it for it in range(len(hour.lines)) if it not in indexes])
+        selected(hour, [index for index in range(len(hour.lines)) if index not in indexes])
         if indexes
         else hour
     )

@@ -22,7 +22,8 @@ def first_samples(comparison: Comparison) -> Iterator[str]:
     staging = comparison.staging
     runs = [*staging.first_runs.values()]
     if not runs[1:] and all(
-        not run.unit and any(f"   {run.series} = " in it for it in staging.notes) for run in runs
+        not run.unit and any(f"   {run.series} = " in note for note in staging.notes)
+        for run in runs
     ):
         return
     is_one_twin = len({twin_id for twin_id, _ in staging.first_runs}) == 1

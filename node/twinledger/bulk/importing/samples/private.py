@@ -139,8 +139,8 @@ class PrivatePlan:
             series = self._known.twins[twin_id].series
             model = self._comparison.library.get(route.model if route else new_models[twin_id])
             names = [fleet_name(new_models[twin_id])]
-            names += [each for each in defaults if model and model.compiled.is_a(each)]
-            default = next((defaults[each] for each in names if each in defaults), None)
+            names += [model_id for model_id in defaults if model and model.compiled.is_a(model_id)]
+            default = next((defaults[name] for name in names if name in defaults), None)
             readers, days = (default.readers, default.keep_days) if default else ((), 0)
             for name, terms in series.items():
                 if terms.next and terms.next.refusal == Code.TWIN_NOT_FOUND:
@@ -240,7 +240,7 @@ class PrivatePlan:
         unheeded = (
             self._chooser.unheeded(self._terms(series), series.twin_id) for series in complete
         )
-        comparison.warnings += sorted(finding for each in unheeded for finding in each)[
+        comparison.warnings += sorted(finding for findings in unheeded for finding in findings)[
             :_LISTED_MAX
         ]
         binder = Binder(self._writer, self._seconds, is_strict=True)

@@ -55,19 +55,23 @@ class RecordedHours:
         self, series: StagedSeries, hours: list[Hour], totals: dict[int, Totals]
     ) -> dict[int, Recorded | None]:
         """Returns the samples by the start of their hour; None for one whose blocks are pruned."""
-        totals = {start: each for start, each in totals.items() if each.count}
+        totals = {start: hour for start, hour in totals.items() if hour.count}
         recorded: dict[int, Recorded | None] = {}
         for hour in hours:
             if (known := totals.get(start_of(hour))) and known.count <= len(hour.lines):
                 first = hour.times_us[: known.count], hour.values[: known.count]
                 if chain_samples(ZERO_HASH, *first) == known.digest:
                     recorded[known.from_us] = [*zip(*first, strict=True)]
-        differing = [it for it in map(start_of, hours) if it in totals and it not in recorded]
+        differing = [
+            start_us
+            for start_us in map(start_of, hours)
+            if start_us in totals and start_us not in recorded
+        ]
         return recorded | await self._fetched(series, differing, totals)
 
     async def former(self, series: StagedSeries, totals: dict[int, Totals]) -> FormerSamples:
         """Returns the samples that corrections have taken out of some hours."""
-        hours = {(series.path, start): each for start, each in totals.items() if each.revisions}
+        hours = {(series.path, start): hour for start, hour in totals.items() if hour.revisions}
         corrections = await corrections_of_hours(self._reads, series.twin_id, hours)
         return self._comparison.staging.former(chain.from_iterable(corrections.values()))
 
@@ -78,7 +82,11 @@ class RecordedHours:
             return {}
         from_us = start_of(hours[0])
         to_us = start_of(hours[-1]) + HOUR_US
-        spans = [(it.earliest_us, it.latest_us) for it in twin.series if it.name == series.path]
+        spans = [
+            (stored.earliest_us, stored.latest_us)
+            for stored in twin.series
+            if stored.name == series.path
+        ]
         request = twin_requests.totals(series.twin_id, series.path, from_us, to_us)
         # A series that this identity may not read is not listed. Asking then fails, as it should.
         if not twin.partial and not any(first < to_us and last >= from_us for first, last in spans):
@@ -89,7 +97,11 @@ class RecordedHours:
             if is_dense and not (await self._reads.totals(request, None))[0].corrections:
                 return {}
         keys = [hour_key(series.twin_id, series.path, start_of(hour)) for hour in hours]
-        return {it.from_us: it for it in await self._reads.period_totals(keys) if it.first_version}
+        return {
+            hour.from_us: hour
+            for hour in await self._reads.period_totals(keys)
+            if hour.first_version
+        }
 
     async def _fetched(
         self, series: StagedSeries, starts: list[int], totals: dict[int, Totals]
@@ -98,7 +110,7 @@ class RecordedHours:
         if not starts:
             return {}
         hours = {(series.path, start): totals[start] for start in starts}
-        if len(starts) == 1 or sum(each.count for each in hours.values()) <= _WINDOW_SAMPLES:
+        if len(starts) == 1 or sum(hour.count for hour in hours.values()) <= _WINDOW_SAMPLES:
             try:
                 samples, _ = await samples_of_hours(
                     self._session, self._reads, series.twin_id, hours, INT_MAX

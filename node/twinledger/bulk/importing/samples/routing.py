@@ -84,7 +84,7 @@ class Router:
         comparison, staging = self._comparison, self._comparison.staging
         labels = {staging.twins[twin_id][0].model for twin_id in self._twins}
         stems = {stem for label in labels for stem in self._lineage(label)}
-        versions = [each for each in known if each.partition(";")[0] in stems]
+        versions = [model_id for model_id in known if model_id.partition(";")[0] in stems]
         await self._library.load(versions, timeout_seconds)
         for twin_id, series in self._twins.items():
             entry = staging.twins[twin_id][0]
@@ -104,7 +104,8 @@ class Router:
                 self._admit(twin_id, route, stages)
         await self._check_rights(known)
         comparison.warnings += findings(
-            "EARLIER_MODEL_UNCERTAIN", (it.format(some([*of])) for it, of in self._doubts.items())
+            "EARLIER_MODEL_UNCERTAIN",
+            (template.format(some([*of])) for template, of in self._doubts.items()),
         )
 
     async def _check_rights(self, known: Sequence[str]) -> None:
@@ -114,9 +115,11 @@ class Router:
         new twins have the same rights.
         """
         comparison, routes = self._comparison, self._comparison.staging.routes
-        new = [each for each in routes if each not in comparison.existing]
+        new = [twin_id for twin_id in routes if twin_id not in comparison.existing]
         old = [
-            [each] for each in routes if each in comparison.existing and not routes[each].awaited
+            [twin_id]
+            for twin_id in routes
+            if twin_id in comparison.existing and not routes[twin_id].awaited
         ]
         for twin_ids in filter(None, (new, *old[:_TRIED_MAX])):
             create = Operation()
@@ -142,7 +145,9 @@ class Router:
         key = entry.model, frozenset(staged_series.path for staged_series in series)
         if key not in self._chains:
             chain = self._chains[key] = [""]
-            for other in sorted(versions, key=lambda it: (len(self._lineage(it)), _version(it))):
+            for other in sorted(
+                versions, key=lambda model_id: (len(self._lineage(model_id)), _version(model_id))
+            ):
                 model = self._library.get(other)
                 lineage = self._lineage(other)
                 is_on_way = self._lineage(chain[-1]) <= lineage <= self._lineage(entry.model)
@@ -159,12 +164,16 @@ class Router:
         record = self._record(series)
         path = series.path
         models = {PRESENT: route.model, **dict(enumerate(route.models))}
-        known = {stage: it for stage, each in models.items() if (it := self._library.get(each))}
+        known = {
+            stage: it for stage, model_id in models.items() if (it := self._library.get(model_id))
+        }
         units = {stage: units_of(model.parts.get(path)) for stage, model in known.items()}
         part = known[PRESENT].parts.get(path)
         is_kept = part is not None and part.kind == "telemetry"
-        differing = {it for it, own in units.items() if is_kept and own and own != units[PRESENT]}
-        older = {it for it in known if _version(models[it]) <= _version(route.model)}
+        differing = {
+            stage for stage, own in units.items() if is_kept and own and own != units[PRESENT]
+        }
+        older = {stage for stage in known if _version(models[stage]) <= _version(route.model)}
 
         def takes(stage: int, value: Any) -> bool:
             model = known[stage]
@@ -190,9 +199,9 @@ class Router:
             elif takes(PRESENT, value):  # a correction under the present model
                 yield PRESENT
             else:
-                fitting = [it for it in known if takes(it, value)]
-                fitting = [it for it in fitting if it in older] or fitting
-                is_clear = len({units[it] for it in fitting}) == 1
+                fitting = [stage for stage in known if takes(stage, value)]
+                fitting = [stage for stage in fitting if stage in older] or fitting
+                is_clear = len({units[stage] for stage in fitting}) == 1
                 was_modelled = had is None or models.get(had, "").startswith(CHECKED_PREFIX)
                 if was_modelled and not is_clear:
                     self._doubts[_UNSURE if fitting else _UNKNOWN][str(series)] = None
@@ -206,10 +215,10 @@ class Router:
                 route.models = [twin.model, *route.models[1:]]
             # An interrupted import leaves a twin with samples, and what rules have made of them.
             is_behind = twin.model != route.model
-            is_bare = all(is_behind and is_from_rule(each) for each in twin.properties)
+            is_bare = all(is_behind and is_from_rule(stored) for stored in twin.properties)
             is_bare &= not (twin.relationships or twin.contents)
             is_bare &= not (twin.partial or twin.retired)
-            is_on_way = is_bare and twin.model in {route.models[each] for each in stages}
+            is_on_way = is_bare and twin.model in {route.models[stage] for stage in stages}
             if is_behind and not is_on_way:
                 if twin.model in route.models:
                     self._hold(twin_id, twin.model, route, stages)

@@ -147,7 +147,7 @@ def _by_period(matches: list[_Match]) -> list[list[_Match]]:
     """Groups the sensors whose times overlap. Others, such as yearly files, may be one."""
     groups = list[list[_Match]]()
     end_us = -1
-    for match in sorted(matches, key=lambda it: it.span):
+    for match in sorted(matches, key=lambda match: match.span):
         if match.span[0] >= end_us:
             groups.append([])
         groups[-1].append(match)
@@ -159,11 +159,11 @@ def _refusals(matches: list[_Match], comparison: Comparison) -> _Refusals:
     """Offers a former name only to a sensor that fits it better than all others."""
     claims = defaultdict[_Key, list[_Match]](list)
     refusals = _Refusals()
-    for match in sorted(matches, key=lambda it: -sum(it.agreeing.values())):
+    for match in sorted(matches, key=lambda match: -sum(match.agreeing.values())):
         for key in match.series:
             claims[key].append(match)
     for match in matches:
-        rivals = [it for key in match.series for it in claims[key][:2] if it is not match]
+        rivals = [rival for key in match.series for rival in claims[key][:2] if rival is not match]
         key = max(match.agreeing, key=match.agreeing.__getitem__)
         affixes = match.series[key].affixes
         rule = f"{affixes}={match.former}"
@@ -235,7 +235,7 @@ class _Search:
             if self._private and self._private.is_bound(series):
                 for window in windows(self._staging.spool.staged(series.number, str(series))):
                     held = await self._private.held(series, [*map(in_order_of_time, window)])
-                    times_us = {at for each in held.by_hour.values() for at, _ in each}
+                    times_us = {at for samples in held.by_hour.values() for at, _ in samples}
                     if any(not times_us.isdisjoint(hour.times_us) for hour in window):
                         return True
         return False
@@ -260,7 +260,7 @@ class _Search:
         least = _Likeness.CLOSE if _Likeness.DIFFERENT in results.values() else _Likeness.CONSTANT
         if max(agreeing.values(), default=0) < least:
             return None
-        times_us = [it for series in own for it in self._span(series.number)]
+        times_us = [sample for series in own for sample in self._span(series.number)]
         return _Match(former, by_key, agreeing, (min(times_us), max(times_us)))
 
     def _may_be(self, series: StagedSeries, key: _Key) -> bool:
@@ -309,7 +309,7 @@ class _Search:
         former = await self._recorded.former(series, totals)
         for key in missing:
             if (of_hour := recorded.get(key[2], ())) is not None:  # else its blocks are pruned
-                samples = {(at, identity(it)) for at, it in of_hour}
+                samples = {(at, identity(value)) for at, value in of_hour}
                 self._held[key] = _Recorded(samples, {at for at, _ in samples}, former.every)
                 self._held_count += len(samples) + 1
         return [(hour, self._held[key]) for key, hour in hours.items() if key in self._held]

@@ -55,7 +55,9 @@ def showing_lines(path: Path, name: str, encoding: str | None) -> Iterator[None]
                 min((header for header in headers if header and isinstance(header, int)), default=0)
                 - 1
             )
-            texts = (it.decode("utf-8-sig", "replace").expandtabs() for it in start.splitlines())
+            texts = (
+                line.decode("utf-8-sig", "replace").expandtabs() for line in start.splitlines()
+            )
             rows = (
                 (line, [printable(text, _LINE_LENGTH_MAX)])
                 for line, text in enumerate(texts, 1)

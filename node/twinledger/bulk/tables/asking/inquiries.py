@@ -154,12 +154,14 @@ class _Search:
 
     def _with_one_start(self, question: FileQuestion, given: Sequence[FileAnswer]) -> FileQuestion:
         """Offers only a file's first part if it needs a start, since each part has its own."""
-        for file_answer in (it for it in question.answers if it.options == {"parts": "first"}):
+        for file_answer in (
+            answer for answer in question.answers if answer.options == {"parts": "first"}
+        ):
             later = _Search(self._read, self._options).trial((*given, file_answer)).questions
             likeliest = (
                 answer.options for file_question in later for answer in file_question.answers[:1]
             )
-            if any(it.get("start") for it in (self._options, *likeliest)):
+            if any(options.get("start") for options in (self._options, *likeliest)):
                 advice = "add --parts first, and import each later part with its --header-row"
                 text = f"{question.problem}, and each part has its own start: {advice}"
                 return question._replace(text=text, advice=advice, answers=(file_answer,))

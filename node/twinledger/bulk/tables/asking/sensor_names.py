@@ -46,12 +46,12 @@ class SensorNames:
 
     def _check(self, run: SampleRun, source: Reader, own: dict[_Key, _Seen]) -> None:
         for header in dict(run.sensor):
-            name = " ".join(it for above, it in run.sensor if above == header)
+            name = " ".join(name for above, name in run.sensor if above == header)
             key = (run.twin, run.series, folded(header))
             this = _Seen(name, run.file, source)
             if len(seen := self._seen.setdefault(key, {})) < _NAMES_MAX:
                 seen.setdefault(name, this)
-            others = (each for each in seen.values() if each.source is not source)
+            others = (other for other in seen.values() if other.source is not source)
             for other in (own.setdefault(key, this), *others):
                 if other.name != name:
                     self.differ = True

@@ -65,7 +65,9 @@ class SharedParts:
                     tables.setdefault(source, table)
             # The plan stops at different quantities, so they cannot vanish.
             key = part if mapping.sum else (part, value)
-            others = [it for each, it in self._tables[key].items() if each != source]
+            others = [
+                name for other_source, name in self._tables[key].items() if other_source != source
+            ]
             others += {own.setdefault(key, table)} - {table}
             if others and (value or mapping.sum):
                 self.are_shared = True

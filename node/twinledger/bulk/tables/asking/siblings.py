@@ -58,7 +58,9 @@ def read_beside_others(
 def only_answers(kind: str, groups: Iterable[list[str]]) -> list[FileAnswer]:
     """Returns the answers that each choose a group of tables, or one sheet."""
     if kind == "sheet":
-        answers = (FileAnswer(f"only {it} for now", {kind: it}) for group in groups for it in group)
+        answers = (
+            FileAnswer(f"only {name} for now", {kind: name}) for group in groups for name in group
+        )
     else:
         answers = (FileAnswer(f"only {listed(group)} for now", {kind: group}) for group in groups)
     return [*islice(answers, _GROUPS_MAX)]

@@ -46,7 +46,10 @@ def ask_for_names(open_table: Callable[[TableMapping], Table], mapping: TableMap
             Position(table.name),
             "there is no time column, so this may be a register of twins",
             "if so, add --id COL; for samples, add --twin NAME and --time COL",
-            [FileAnswer(f"{label} {it}", {"id": it}) for it in map(table.reference, columns)],
+            [
+                FileAnswer(f"{label} {reference}", {"id": reference})
+                for reference in map(table.reference, columns)
+            ],
         )
         with showing_rows(table):
             raise ambiguity([question._replace(options=("id", "twin", "time"))]) from None
@@ -60,7 +63,9 @@ def _columns_of_names(table: Table) -> list[int]:
         _LAST_ROWS, len(block.lines)
     ):
         return []
-    words = ({it for it in each if it and kind_of(it) is Kind.WORD} for each in block.columns)
+    words = (
+        {cell for cell in cells if cell and kind_of(cell) is Kind.WORD} for cells in block.columns
+    )
     return [
         i for i, word in enumerate(words) if 2 * len(word) > len(block.lines) + len(block.misfits)
     ]

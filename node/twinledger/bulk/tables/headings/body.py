@@ -81,7 +81,7 @@ def headed_table(
     table.titles = [" ".join(title.filled) for title in heading.titles]
     for upper, lower in pairwise(heading.titles):  # a small table of settings
         pairs = zip(upper.texts[1:], lower.texts[1:], strict=False)
-        table.titles += (f"{key}: {it}" for key, it in pairs if UNIT_HEADER.fullmatch(key))
+        table.titles += (f"{key}: {text}" for key, text in pairs if UNIT_HEADER.fullmatch(key))
     if count := len(heading.titles) - len(heading.strays):
         table.heading_remarks.append(f"{count} title row{'s' * (count > 1)}")
     if not any(heading.header):
@@ -280,7 +280,9 @@ class Body:
     def _begins_part(self, row: Shape) -> bool:
         """Returns whether the waiting rows give this row another meaning than the heading does."""
         waiting = self._waiting
-        last_header = max((it.line for it in waiting if essence(it) in self._known), default=0)
+        last_header = max(
+            (shape.line for shape in waiting if essence(shape) in self._known), default=0
+        )
         self.begins_again = bool(last_header) and self._contradicts_first(row)
         for shape in waiting:
             if self._kind(shape) in (HEADINGS, SUMS) or shape.is_rule:

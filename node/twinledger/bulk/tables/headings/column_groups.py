@@ -56,23 +56,34 @@ def group_units(heading: Heading, footer: Sequence[str]) -> tuple[dict[int, str]
     for row in (shape for shape in (*upper, *heading.rows) if shape not in settings):
         spread = dict(_spread_units(row, heading, is_upper=row in upper))
         pooled: list[str] = []
-        if row in upper and len({it for each in spread.values() for it in each}) > 1:
+        if (
+            row in upper
+            and len({unit for spread_units in spread.values() for unit in spread_units}) > 1
+        ):
             titles.add(title := " ".join(row.filled))
             pooled = possible_units([title], {}).split(OR)
         cells = essence(row)
         is_centred = bool(pooled) and _may_be_centred(cells, heading)
-        for column, each in units.items():
-            each.extend(own := spread.get(column, []))
+        for column, column_units in units.items():
+            column_units.extend(own := spread.get(column, []))
             own = [] if is_centred and not any(cells[column : column + 1]) else own
-            each.extend(it for it in pooled if not any(is_same_quantity(it, one) for one in own))
-    joined = {i: OR.join(filter(None, dict.fromkeys(it))) for i, it in units.items() if any(it)}
+            column_units.extend(
+                unit
+                for unit in pooled
+                if not any(is_same_quantity(unit, own_unit) for own_unit in own)
+            )
+    joined = {
+        i: OR.join(filter(None, dict.fromkeys(candidates)))
+        for i, candidates in units.items()
+        if any(candidates)
+    }
     return joined, titles
 
 
 def _may_be_centred(cells: Sequence[str], heading: Heading) -> bool:
     """Returns whether a column of values stands left of all labels, so a group may begin there."""
     first = next((index for index, cell in enumerate(cells) if index and cell), 0)
-    return not all(TIME_HEADER.fullmatch(folded(it)) for it in heading.header[1:first])
+    return not all(TIME_HEADER.fullmatch(folded(name)) for name in heading.header[1:first])
 
 
 def _as_titles(lines: Sequence[str], heading: Heading) -> dict[int, list[str]]:

@@ -66,17 +66,19 @@ def completed_names(
                 names[index] = text
     counts = Counter(names)
     equal = [i for i, name in enumerate(names) if (counts[name] > 1 if name else i and i in values)]
-    chosen = {each.partition("=")[0] for each in (*mapping.column, *mapping.ignore)}
+    chosen = {option.partition("=")[0] for option in (*mapping.column, *mapping.ignore)}
     # If columns are chosen by number, the one that remains keeps its plain name.
-    if not equal or any(str(each + 1) in chosen for each in equal):
+    if not equal or any(str(index + 1) in chosen for index in equal):
         return names
     every = (
-        [it for it in {*equal, *values} if it < len(names)] if chosen.isdisjoint(names) else equal
+        [index for index in {*equal, *values} if index < len(names)]
+        if chosen.isdisjoint(names)
+        else equal
     )
     best = names
     for attempt in _attempts(heading, upper, names, equal, every):
         counts = Counter(attempt)
-        if all(attempt[each] and counts[attempt[each]] == 1 for each in equal):
+        if all(attempt[index] and counts[attempt[index]] == 1 for index in equal):
             return attempt
         best = attempt if len(counts) > len({*best}) else best
     return best
@@ -85,7 +87,7 @@ def completed_names(
 def _attempts(
     heading: Heading, upper: Sequence[Shape], names: list[str], equal: list[int], every: list[int]
 ) -> Iterator[list[str]]:
-    if all(_OF_NEIGHBOUR.fullmatch(names[each]) for each in equal):
+    if all(_OF_NEIGHBOUR.fullmatch(names[index]) for index in equal):
         if not names[equal[0] - 1] or names_time(names[equal[0] - 1]):
             return  # they stand before their values
         owners = _spread(["" if _OF_NEIGHBOUR.fullmatch(name) else name for name in names])
@@ -97,13 +99,13 @@ def _attempts(
         if row in heading.units and 2 * row.unit_share(equal) >= 1:
             yield _joined(names, equal, [cell.strip("[]()") for cell in cells], "{0} [{1}]")
         elif row in heading.rows:
-            firsts = [each - 1 for each in equal if not names[each] and each - 1 in every]
+            firsts = [index - 1 for index in equal if not names[index] and index - 1 in every]
             yield _joined(_spread(names) if firsts else names, [*equal, *firsts], cells, "{0} {1}")
         else:
             # A header of two lines has nothing above its times.
             columns = equal if row.at(0) or row.has_data else every
-            begins_groups = len({names[each] for each in equal if cells[each]}) == 1
-            begins_groups &= not all(cells[each] for each in equal)
+            begins_groups = len({names[index] for index in equal if cells[index]}) == 1
+            begins_groups &= not all(cells[index] for index in equal)
             for parts in (_spread(cells), cells) if begins_groups else (cells, _spread(cells)):
                 yield _joined(names, columns, parts, "{1} {0}")
     counts = Counter(names)

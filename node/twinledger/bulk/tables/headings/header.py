@@ -81,7 +81,7 @@ def find_heading(name: str, rows: Iterable[Row], mapping: TableMapping) -> Headi
 
 def names_a_column(cells: Sequence[str], mapping: TableMapping) -> bool:
     """Returns whether a row has the header of times, or one that the options name."""
-    wanted = {folded(each) for each in (mapping.id, mapping.source_column, *mapping.time) if each}
+    wanted = {folded(name) for name in (mapping.id, mapping.source_column, *mapping.time) if name}
     names = {folded(cell) for cell in cells if not cell.isdecimal()}
     if wanted & names:
         return True
@@ -121,7 +121,7 @@ def _data_section(head: Sequence[Shape]) -> int:
 def _heading(head: Sequence[Shape], header: int | None, first: int) -> Heading:
     """Returns a heading by the indexes of its header and of the first row of data."""
     data = head[first:]
-    breaks = sum(len(re.findall(r"\r\n?|\n", str(each))) for each in head[-1].row[1])
+    breaks = sum(len(re.findall(r"\r\n?|\n", str(cell))) for cell in head[-1].row[1])
     first_line = data[0].line if data else head[-1].line + 1 + breaks
     widths = Counter(shape.width for shape in data)
     if header is None:
@@ -129,7 +129,7 @@ def _heading(head: Sequence[Shape], header: int | None, first: int) -> Heading:
         return Heading([""] * width, {width}, first_line, list(head[:first]))
     names = names_in(head[header])
     # Either the header or the rows of data may end with spare separators.
-    width = max(widths, key=lambda it: (widths[it], it == len(names)), default=len(names))
+    width = max(widths, key=lambda width: (widths[width], width == len(names)), default=len(names))
     spare = (cell for shape in data if shape.width == width for cell in shape.row[1][len(names) :])
     if any(names[width:]) or any(map(written, spare)):
         width = len(names)
@@ -230,7 +230,9 @@ def _unit_rows(
     stated = [
         shape for shape in upper if UNIT_HEADER.fullmatch(shape.at(0)) and above.covers(shape)
     ]
-    stated = [it for it in stated if it.filled[2:] or not above.values[1:]]  # else a mere title
+    stated = [
+        shape for shape in stated if shape.filled[2:] or not above.values[1:]
+    ]  # else a mere title
     stated += [
         shape
         for shape in upper[:1]
@@ -275,7 +277,7 @@ def _check_width(name: str, heading: Heading, data: Sequence[Shape], mapping: Ta
         usual = data[0].width
         if not heading.is_confirmed:
             raise heading.misfit_error(name, usual)
-        heading.header += [f"column {each + 1}" for each in range(width, usual)]
+        heading.header += [f"column {index + 1}" for index in range(width, usual)]
         heading.widths = {usual, len(heading.header)}
 
 
@@ -303,6 +305,6 @@ def _fit_width(heading: Heading, data: Sequence[Shape], anchor: Anchor) -> None:
         # "Date,Time" above one cell, or "Temp, °C" without quotes, would shift the other names.
         times = [i for i, text in enumerate(header.texts) if TIME_HEADER.fullmatch(folded(text))]
         is_shifted = any(row.forms[i : i + 1] == NUMBER for i in times)
-        if not is_shifted and not any(it[1:] and is_unit(it) for it in header.filled):
+        if not is_shifted and not any(cell[1:] and is_unit(cell) for cell in header.filled):
             heading.widths.update(range(usual, len(names)))
             heading.short_width = usual

@@ -51,7 +51,7 @@ def find_data(rows: Sequence[Shape]) -> tuple[int, Anchor] | None:
     ]
     if not runs:
         return None
-    main, heaviest = max(runs, key=lambda each: _weight(rows, *each))
+    main, heaviest = max(runs, key=lambda candidate: _weight(rows, *candidate))
     usual = rows[heaviest[0]]
     above = (i for i in range(heaviest[0]) if not rows[i].is_date_line)
     header = max((i for i in above if rows[i].names_times(main.column)), default=-1)
@@ -125,7 +125,7 @@ class Above:
     def header(self, name: str, mapping: TableMapping) -> int | None:
         """Returns the index of the header, if there is one, or raises FILE_AMBIGUOUS."""
         rows = self._rows
-        wanted = {folded(each) for each in mapping.time if not each.isdecimal()}
+        wanted = {folded(name) for name in mapping.time if not name.isdecimal()}
         covering = [i for i, row in enumerate(rows) if self.covers(row)]
         named = [
             i
@@ -187,7 +187,7 @@ class Above:
         return not any(other.is_comment for other in others) or not row.is_comment
 
     def _cover(self, row: Shape) -> int:
-        return sum(bool(row.at(each)) for each in self._filled)
+        return sum(bool(row.at(index)) for index in self._filled)
 
     def _is_names(self, row: Shape) -> bool:
         return not (row.has_data or self.is_units(row) or row.is_types(self.values))
@@ -248,7 +248,9 @@ class Above:
             lambda i: i == last - 1 and self.is_units(rows[last]),
         ):
             ranks = list(map(rank, choice))
-            choice = [i for i, each in zip(choice, ranks, strict=True) if each == max(ranks)]
+            choice = [
+                i for i, row_rank in zip(choice, ranks, strict=True) if row_rank == max(ranks)
+            ]
         if len(choice) == 1:
             return choice[0]
         doubts = Doubts(name)

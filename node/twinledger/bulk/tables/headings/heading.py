@@ -69,7 +69,7 @@ class Heading:
     @cached_property
     def names(self) -> frozenset[str]:
         """The words of the finished header."""
-        return frozenset(each for each in self.header if form_of(each) == WORD)
+        return frozenset(cell for cell in self.header if form_of(cell) == WORD)
 
     @property
     def is_dated(self) -> bool:
@@ -100,7 +100,7 @@ class Heading:
     def notes(self) -> Iterator[str]:
         """Yields what is made of the rows beside the header."""
         for row in self.units:
-            units = listed(printable(each, 20) for each in row.filled)
+            units = listed(printable(cell, 20) for cell in row.filled)
             yield f"line {row.line} is taken for units: {units}"
         if others := [str(shape.line) for shape in self.rows[1:] if shape not in self.units]:
             yield f"lines below the header that are no data: {listed(others)}"
@@ -140,7 +140,7 @@ class Heading:
 
 def essence(row: Shape) -> tuple[str, ...]:
     """Returns what must be equal in two rows of headings that say the same."""
-    texts = [written(each).lstrip("\ufeff").strip('"') for each in row.row[1]]
+    texts = [written(cell).lstrip("\ufeff").strip('"') for cell in row.row[1]]
     while texts and not texts[-1]:
         texts.pop()
     return tuple(texts)

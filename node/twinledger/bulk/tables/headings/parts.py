@@ -90,8 +90,8 @@ def read_parts(
             return
         head = list(islice(rows, len(body.next_part) + _ROWS_AHEAD))
         heading = _next_heading(table.name, heading, body.next_part, head, mapping)
-        rows.put_back([each for each in head if each[0] >= heading.first_line])
-        above = (each for each in head if each[0] < heading.first_line)
+        rows.put_back([row for row in head if row[0] >= heading.first_line])
+        above = (row for row in head if row[0] < heading.first_line)
         yield from _left_out(table, above, "rows of a further heading")
     detail = f"{table.name} has more than the limit of {PARTS_MAX:,} parts"
     raise LedgerError(Code.FILE_TOO_LARGE, detail)
@@ -136,14 +136,16 @@ class _Options:
 
     def __init__(self, first: Table, mapping: TableMapping) -> None:
         self._first, self._mapping = first, mapping
-        self._unused = {(key, it) for key in _BY_COLUMN for it in getattr(mapping, key)}
+        self._unused = {(key, option) for key in _BY_COLUMN for option in getattr(mapping, key)}
 
     def of(self, part: Table) -> TableMapping:
         kept = {
-            key: tuple(it for it in getattr(self._mapping, key) if self._applies(part, it))
+            key: tuple(
+                option for option in getattr(self._mapping, key) if self._applies(part, option)
+            )
             for key in _BY_COLUMN
         }
-        self._unused -= {(key, it) for key in kept for it in kept[key]}
+        self._unused -= {(key, option) for key in kept for option in kept[key]}
         kept["column"] = kept["column"] or self._mapping.column  # none would mean all
         return TableMapping.of(self._mapping.given() | kept | {"parts": None})
 

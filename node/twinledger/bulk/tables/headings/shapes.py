@@ -100,7 +100,7 @@ class Shape:
         self.row = row
         self.line = row[0]
         self.width = len(row[1])
-        self.texts = [written(each) for each in row[1][:_COLUMNS_EXAMINED]]
+        self.texts = [written(cell) for cell in row[1][:_COLUMNS_EXAMINED]]
         self.filled = [text for text in self.texts if text]
         self.label = self.filled[0][:_CHARACTERS_EXAMINED] if self.filled else ""
 
@@ -179,4 +179,4 @@ class Shape:
         return cells != ["min"] and 4 * sum(map(bool, map(_TYPE.fullmatch, cells))) > 3 * len(cells)
 
     def _cells(self, columns: Iterable[int]) -> Sequence[str]:
-        return [each for each in map(self.at, columns) if each]
+        return [cell for cell in map(self.at, columns) if cell]

@@ -84,16 +84,16 @@ def possible_units(titles: Sequence[str], headers: Mapping[int, str]) -> str:
     or a part of another header.
     """
     names = {unit: words(headers[unit]) for unit in stated_units(titles, headers, only_named=True)}
-    text = "".join(f" {words(each)} " for each in headers.values()) if names else ""
-    own = {i for i, it in names.items() if not is_general(it) and text.count(f" {it} ") == 1}
+    text = "".join(f" {words(header)} " for header in headers.values()) if names else ""
+    own = {i for i, name in names.items() if not is_general(name) and text.count(f" {name} ") == 1}
     placed = {
         statement.title
         for statement in _statements(titles, headers)
         if statement.is_named and own & {*statement.columns}
     }
-    titles = [each for each in titles if each not in placed]
+    titles = [title for title in titles if title not in placed]
     stated = (match[2] for match in map(_UNIT.fullmatch, titles) if match and unit_like(match[2]))
-    units = [it for it in stated if not conversion(unit_like(it), "second")]
+    units = [unit for unit in stated if not conversion(unit_like(unit), "second")]
     units += filter(_is_only_unit, titles)
     units += (unit for title in titles for unit in _mentioned_units(unescaped(title[:_TITLE_MAX])))
     symbols = {read_unit(unit) or unit: bare_symbol(unit) for unit in units}
@@ -135,9 +135,11 @@ def or_possible(unit: str, *possible: str, own: str) -> str:
     if own and (not may_be_label(own) or (is_mere_word(own) and Mark.LABEL not in own)):
         return unit
     distinct = {
-        read_unit(part) or part.lower(): part for each in possible for part in each.split(OR)
+        read_unit(part) or part.lower(): part
+        for units_text in possible
+        for part in units_text.split(OR)
     }
-    others = (it for it in distinct.values() if not is_same_quantity(own, it))
+    others = (unit for unit in distinct.values() if not is_same_quantity(own, unit))
     return OR.join(filter(None, (unit, *others)))
 
 
@@ -147,9 +149,13 @@ def stated_units(
     """Returns for some columns of numbers the unit that the titles agree on, and one such title."""
     units: dict[int, dict[str | None, tuple[str, str]]] = {}
     for indexes, unit, title, is_named in _statements(titles, headers):
-        for each in indexes if is_named or not only_named else ():
-            units.setdefault(each, {})[read_unit(unit)] = unit, title
-    return {index: min(each.values()) for index, each in units.items() if len(each) == 1}
+        for column in indexes if is_named or not only_named else ():
+            units.setdefault(column, {})[read_unit(unit)] = unit, title
+    return {
+        index: min(column_units.values())
+        for index, column_units in units.items()
+        if len(column_units) == 1
+    }
 
 
 def _statements(titles: Sequence[str], headers: Mapping[int, str]) -> Iterator[_Statement]:
@@ -179,5 +185,5 @@ def _statements(titles: Sequence[str], headers: Mapping[int, str]) -> Iterator[_
             and match[2][1:]
             and read_unit(match[2])
         ):
-            named = [columns[it] for it in [words(match[1])] if it in columns]
+            named = [columns[name] for name in [words(match[1])] if name in columns]
             yield _Statement(named, match[2], title, is_named=not _PROSE.match(title))

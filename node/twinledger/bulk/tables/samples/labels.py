@@ -59,7 +59,7 @@ class LabelSurvey:
         for block in blocks:
             for row in map(
                 _Row,
-                *(cells_of(block, it) for it in (columns, times, keys, readings)),
+                *(cells_of(block, indexes) for indexes in (columns, times, keys, readings)),
                 strict=False,
             ):
                 labels, time, key, _ = row
@@ -84,7 +84,7 @@ class LabelSurvey:
             self.changes.update(changed := self._differing(before.labels, row.labels))
             is_kept = is_kept or (
                 len(self._steps) < 2 * _ROWS_KEPT
-                and any(self.changes[it] < _JUMP for it in changed)
+                and any(self.changes[index] < _JUMP for index in changed)
             )
         if is_kept:
             self._steps.append((before, row))
@@ -136,7 +136,7 @@ class LabelSurvey:
         directions: dict[bool, set[bool | None]] = {False: set(), True: set()}
         for a, b in self._steps:
             directions[a.labels[position] != b.labels[position]].add(_rises(a.time, b.time))
-        within, across = (it - {None} for it in directions.values())
+        within, across = (signs - {None} for signs in directions.values())
         return bool(within and across) and within.isdisjoint(across)
 
     def independent(self, columns: list[int]) -> list[int]:
@@ -198,7 +198,7 @@ def _rises(*times: _Cells) -> bool | None:
     results = set()
     for order in ORDERS:
         with suppress(ValueError):
-            a, b = (parse_date_and_clock(it, order).clock_us for it in (first, second))
+            a, b = (parse_date_and_clock(text, order).clock_us for text in (first, second))
             results.add(a < b)
     return results.pop() if len(results) == 1 else None
 

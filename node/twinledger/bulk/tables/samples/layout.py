@@ -95,11 +95,11 @@ def find_layout(
     """
     columns = Columns(table, first, mapping, doubts)
     layout = Layout(
-        times=[columns.take(time_option(table, each)[0], "--time") for each in mapping.time],
+        times=[columns.take(time_option(table, option)[0], "--time") for option in mapping.time],
         twin=columns.take_optional(mapping.twin_column, "--twin-column"),
         series=columns.take_optional(mapping.series_column, "--series-column"),
         quality=columns.take_optional(mapping.quality, "--quality"),
-        groups=[columns.take(each, "--group-by") for each in mapping.group_by],
+        groups=[columns.take(reference, "--group-by") for reference in mapping.group_by],
         new_names=columns.series_names,
         notes=columns.notes,
     )
@@ -177,11 +177,11 @@ def _read_titles(table: Table, columns: Columns, layout: Layout) -> None:
     numeric = (
         columns.mostly(numeral_of, others) if layout.series is None and not layout.groups else []
     )
-    plain = [each for each in numeric if VALUE.fullmatch(words(table.header[each]))]
-    headers = {each: table.header[each] for each in plain or numeric}
+    plain = [index for index in numeric if VALUE.fullmatch(words(table.header[index]))]
+    headers = {index: table.header[index] for index in plain or numeric}
     stated = stated_units(table.general_titles, headers)
     bare = [value for value in layout.values if not table.unit(value) and value not in layout.units]
-    layout.stated_units = {each: stated[each][0] for each in bare if each in stated}
+    layout.stated_units = {index: stated[index][0] for index in bare if index in stated}
     layout.possible_units = possible_units(table.general_titles, headers)
     used = [f"{table.label(unit)} by {quoted(stated[unit][1])}" for unit in layout.stated_units]
     layout.notes += [f"the titles give units to {listed(used)}"] if used else []
@@ -194,7 +194,7 @@ def _read_titles(table: Table, columns: Columns, layout: Layout) -> None:
 
 def _kinds_of_readings(table: Table, columns: Columns) -> list[str]:
     """Returns cells such as "Import (kW)" under "Read type", which serve as titles."""
-    kinds = (i for i, it in enumerate(table.header) if _KIND.fullmatch(words(it)))
+    kinds = (i for i, header in enumerate(table.header) if _KIND.fullmatch(words(header)))
     return [*dict.fromkeys(cell for kind in kinds for cell in columns.cells(kind))]
 
 
@@ -205,18 +205,18 @@ def _is_time(cell: str) -> bool:
 def _take_units(table: Table, columns: Columns, layout: Layout) -> list[int]:
     """Takes the columns of units. A "unit" may also be a part of a plant."""
     free = sorted({*columns.free, *layout.groups} - columns.typed())
-    named = [each for each in free if UNIT_HEADER.fullmatch(table.header[each])]
-    units = columns.mostly(lambda it: is_unit(it) and form_of(it) != NUMBER, named)
+    named = [index for index in free if UNIT_HEADER.fullmatch(table.header[index])]
+    units = columns.mostly(lambda cell: is_unit(cell) and form_of(cell) != NUMBER, named)
     is_long = (
         bool(units)
         or layout.series is not None
-        or any(VALUE.fullmatch(words(it)) for it in table.header)
+        or any(VALUE.fullmatch(words(header)) for header in table.header)
     )
     for index in named:
         cells = {*columns.cells(index)}
         # Next to A, the letter B is a part of a plant, and not the byte.
         if cells & {*"BDEGHT"} and all(len(cell) == 1 for cell in cells):
-            units = [each for each in units if each != index]
+            units = [other for other in units if other != index]
         elif is_long and index not in units and not any(cell[-1].isdigit() for cell in cells):
             units.append(index)
     for unit in units:
@@ -258,10 +258,10 @@ def _take_sensors(
 ) -> None:
     is_chosen = bool(mapping.column or mapping.series or one_series or layout.series is not None)
     values = sorted({*columns.free, *chosen} - {*columns.mostly(_is_time, columns.free)})
-    keys = [each for each in (layout.twin, layout.series, *layout.groups) if each is not None]
+    keys = [index for index in (layout.twin, layout.series, *layout.groups) if index is not None]
     declared = {*columns.typed(), *chosen, *(values if "*" in mapping.text and not chosen else ())}
     # A column called "value" does not say of what, so a series' name is no choice of it.
-    is_named = one_series and all(folded(table.header[it]) != "value" for it in chosen)
+    is_named = one_series and all(folded(table.header[index]) != "value" for index in chosen)
     is_given = mapping.column or (mapping.value_column and mapping.series)
     search = SensorSearch(
         table,
@@ -280,15 +280,15 @@ def _take_sensors(
     layout.sensor = tuple((table.reference(i), name) for i, name in sensors.constant.items())
     # A plain number stays a series, which growing files already have in the ledger.
     texts = {
-        i: it
-        for i, it in sensors.constant.items()
-        if not it.isdecimal() or SAMPLE_CODE.fullmatch(it)
+        i: text
+        for i, text in sensors.constant.items()
+        if not text.isdecimal() or SAMPLE_CODE.fullmatch(text)
     }
     if texts:
-        names = listed(f"{table.label(i)} = {quoted(it)}" for i, it in texts.items())
+        names = listed(f"{table.label(i)} = {quoted(text)}" for i, text in texts.items())
         layout.notes.append(f"the same in every row, and left out: {names}")
-    for each in (*sensors.columns, *texts):
-        del columns.free[each]
+    for used_index in (*sensors.columns, *texts):
+        del columns.free[used_index]
 
 
 def _take_usual(
@@ -314,7 +314,7 @@ def _take_long_values(
     chosen: dict[int, str],
     doubts: Doubts,
 ) -> None:
-    candidates = list(chosen) or [each for each in columns.free if columns.cells(each)]
+    candidates = list(chosen) or [index for index in columns.free if columns.cells(index)]
     if len(candidates) == 1:
         layout.values = {candidates[0]: ""}
         columns.free.pop(candidates[0], None)
@@ -340,8 +340,8 @@ def _take_long_values(
 def _take_wide_values(columns: Columns, layout: Layout, chosen: dict[int, str]) -> None:
     if not chosen and len(columns.free) > 1:
         layout.unused = columns.mostly(looks_like_time, columns.free)
-        for each in layout.unused:
-            del columns.free[each]
+        for unused_index in layout.unused:
+            del columns.free[unused_index]
     layout.values = columns.take_rest(chosen)
 
 
@@ -366,7 +366,7 @@ def _name_series(
         else:
             columns.number_equal_names(layout.values)
             columns.check_names(layout.values)
-        plain = [i for i, it in layout.values.items() if VALUE.fullmatch(words(it))]
+        plain = [i for i, name in layout.values.items() if VALUE.fullmatch(words(name))]
         if (
             layout.groups
             and plain

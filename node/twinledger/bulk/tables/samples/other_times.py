@@ -79,17 +79,31 @@ def check_other_times(
     """Adds a doubt if the table may be several side by side, each with its own times."""
     is_chosen = bool(mapping.column or mapping.value_column)
     rest = {*range(len(table.header))} - {*times, *columns.ignored[: len(mapping.ignore)]}
-    spare = {it for it in rest.intersection(columns.ignored) if not part_named(table.header[it])}
+    spare = {
+        index for index in rest.intersection(columns.ignored) if not part_named(table.header[index])
+    }
     alike: set[int] = set()
     rising: list[int] = []
     chosen = _ChosenTime(table, columns, mapping, times)
     if not mapping.time:
         alike = _like_times(table, columns, times, rest - columns.typed())
-        rising = [it for it in sorted(rest - columns.typed() - alike) if _rises(table, columns, it)]
+        rising = [
+            index
+            for index in sorted(rest - columns.typed() - alike)
+            if _rises(table, columns, index)
+        ]
         same_row = _second_clocks(table, columns, chosen, rising)
-        rising = [it for it in rising if it not in same_row and not chosen.is_duration(it)]
-        numbers = columns.mostly(numeral_of, (it for it in rest if rising and it > max(times)))
-        alike.update(it for it in rising if min(numbers, default=it) < it < max(values, default=0))
+        rising = [
+            index for index in rising if index not in same_row and not chosen.is_duration(index)
+        ]
+        numbers = columns.mostly(
+            numeral_of, (index for index in rest if rising and index > max(times))
+        )
+        alike.update(
+            index
+            for index in rising
+            if min(numbers, default=index) < index < max(values, default=0)
+        )
         is_last = bool(values) and max(values) < min(times)
         leading = (rest - spare - columns.typed()) & {*range(min(values) if is_last else 0)}
         better = chosen.far_counts({*rising} - alike - spare, trusts_zone=False)
@@ -106,19 +120,23 @@ def check_other_times(
     if not others or not between:
         return
     ordered = sorted({*times, *others, *between})
-    groups = [[*it] for is_value, it in groupby(ordered, {*between}.__contains__) if not is_value]
+    groups = [
+        [*group] for is_value, group in groupby(ordered, {*between}.__contains__) if not is_value
+    ]
     rivals = []
-    for group in (it for it in groups if {*it}.isdisjoint(times)):
+    for group in (group for group in groups if {*group}.isdisjoint(times)):
         left, right = sorted((group[0], times[0]))
         may_follow = between[0] < left and group[0] in spare | alike
         if may_follow or right < max(values, default=0) or (is_chosen and left < times[0]):
             is_parts = group[0] in alike and part_named(table.header[group[0]])
             rivals.append(group if is_parts else group[: 1 + (group[0] + 1 in clocks)])
-    rivals = [it for it in rivals if it[0] in alike or not _stands_still(columns, it, times)]
+    rivals = [
+        rival for rival in rivals if rival[0] in alike or not _stands_still(columns, rival, times)
+    ]
     if not rivals or chosen.agrees_with(rivals):
         return
     tables = sorted([times, *rivals])
-    starts = [it[0] for it in tables]
+    starts = [time_columns[0] for time_columns in tables]
     forms = {date_format("date", columns.cells(start)) for start in starts}
     side = side_of_values(table, columns, tables, between)
     if side and len(forms) == 1 and can_stack(table, columns, tables):
@@ -132,7 +150,7 @@ def check_other_times(
 
 def _stands_still(columns: Columns, other: list[int], times: list[int]) -> bool:
     """Returns whether columns stay the same while time passes, as the version 2.20.30 does."""
-    own, others = ([*zip(*map(columns.cells, it), strict=False)] for it in (times, other))
+    own, others = ([*zip(*map(columns.cells, indexes), strict=False)] for indexes in (times, other))
     return len({*others}) == 1 and min(len(others), len({*own})) >= _ROWS_MIN
 
 
@@ -147,14 +165,16 @@ def _sharing_answer(
     kept = others.intersection(values)
     options = {"ignore": sorted(others - kept), "time": times if kept else []}
     label = f"all values are of the time in {table.label(times[0])}"
-    return FileAnswer(label, {name: _references(table, it) for name, it in options.items() if it})
+    return FileAnswer(
+        label, {name: _references(table, indexes) for name, indexes in options.items() if indexes}
+    )
 
 
 def _single_answers(
     table: Table, tables: list[list[int]], date: list[int], clocks: list[int], values: set[int]
 ) -> Iterator[FileAnswer]:
     """Yields for each table the answer that imports only it. A time of day borrows the `date`."""
-    ends = [*(it[0] for it in tables[1:]), len(table.header)]
+    ends = [*(time_columns[0] for time_columns in tables[1:]), len(table.header)]
     for own, end in zip(tables, ends, strict=True):
         if after := sorted(value for value in values if own[0] < value < end):
             time = [*date, *own] if own[0] in clocks else own
@@ -178,14 +198,19 @@ def _like_times(table: Table, columns: Columns, times: list[int], among: set[int
     """Returns the columns that repeat the time's headers, or count in the same way."""
     stems = [*map(stem, table.header)]
     wanted = {stems[time] for time in times} - {""}
-    alike = {it for it in among if stems[it] in wanted}
+    alike = {index for index in among if stems[index] in wanted}
     # Alone, "Min" or "T1" is a value.
-    if not (times[1:] and wanted == {stems[it] for it in alike}):
-        empty = {it for it in alike if not columns.cells(it) and stems[it] != "t"}
-        alike = {*columns.mostly(lambda it: looks_like_time(it) or is_clock(it), alike), *empty}
+    if not (times[1:] and wanted == {stems[index] for index in alike}):
+        empty = {index for index in alike if not columns.cells(index) and stems[index] != "t"}
+        alike = {
+            *columns.mostly(lambda cell: looks_like_time(cell) or is_clock(cell), alike),
+            *empty,
+        }
     if form := date_format("date", columns.cells(times[0])):
-        timely = (it for it in among if names_time(stems[it]) or names_time(table.header[it]))
-        alike.update(it for it in timely if date_format("date", columns.cells(it)) == form)
+        timely = (
+            index for index in among if names_time(stems[index]) or names_time(table.header[index])
+        )
+        alike.update(index for index in timely if date_format("date", columns.cells(index)) == form)
     return alike
 
 
@@ -210,9 +235,9 @@ def _second_clocks(
 
     One that disagrees and shares a number with the next header may be another logger's instead.
     """
-    clocks = {it for it in among if _OTHER_CLOCK.search(words(table.header[it]))}
+    clocks = {index for index in among if _OTHER_CLOCK.search(words(table.header[index]))}
     for index in chosen.far_counts(clocks, trusts_zone=True):
-        own, *following = (re.findall(r"\d+", it) for it in table.header[index : index + 2])
+        own, *following = (re.findall(r"\d+", header) for header in table.header[index : index + 2])
         if own and own in following:
             clocks.remove(index)
         note = f"{table.label(index)} has other times; --time takes them instead"
@@ -226,8 +251,10 @@ def _ask_which_is_right(table: Table, times: list[int], rival: list[int], doubts
         " COL for the right ones",
         "time",
         answers=[
-            FileAnswer(f"it is in {table.labels(it)}", {"time": [*map(table.reference, it)]})
-            for it in (rival, times)
+            FileAnswer(
+                f"it is in {table.labels(indexes)}", {"time": [*map(table.reference, indexes)]}
+            )
+            for indexes in (rival, times)
         ],
     )
 
@@ -270,7 +297,7 @@ class _ChosenTime:
         is_named = _OF_ACTIVITY.search(words(self._table.header[index]))
         if not is_named or not self._columns.mostly(is_clock, [index]):
             return False
-        clocks = [clock_of(written(it)) for it in self._first.columns[index]]
+        clocks = [clock_of(written(cell)) for cell in self._first.columns[index]]
         if next((clock.clock_us for clock in clocks if clock), DAY_US) <= _NEAR_ZERO_US:
             return True
         gaps_us = [a - b.clock_us for a, b in zip(self._first_us, clocks, strict=False) if a and b]
@@ -292,7 +319,11 @@ class _ChosenTime:
     def far_time_of_measuring(self, among: set[int]) -> list[int]:
         """Returns the columns whose header says when a row was measured, if they disagree."""
         columns, own = self._columns, self._times
-        named = [i for i, it in enumerate(self._table.header) if _OF_MEASURING.fullmatch(words(it))]
+        named = [
+            i
+            for i, header in enumerate(self._table.header)
+            if _OF_MEASURING.fullmatch(words(header))
+        ]
         for index in sorted(among.intersection(named))[:2] if {*own}.isdisjoint(named) else ():
             cells = columns.cells(index)
             if not cells or not (date_format("date", cells) or nearly_all(looks_like_time, cells)):
@@ -366,9 +397,9 @@ class _ChosenTime:
         gaps_us = self._gaps_us(rival)
         half_hour_us = HOUR_US // 2
         gap_us = median(map(abs, gaps_us))
-        if any(":" not in _texts(self._first, it)[0] for it in (self._times, rival)):
+        if any(":" not in _texts(self._first, indexes)[0] for indexes in (self._times, rival)):
             return gap_us > DAY_US + _OFFSET_US_MAX
-        delay_us = median(min(it % half_hour_us, -it % half_hour_us) for it in gaps_us)
+        delay_us = median(min(gap_us % half_hour_us, -gap_us % half_hour_us) for gap_us in gaps_us)
         return gap_us > (half_hour_us if delay_us > _DELAY_US_MAX else _OFFSET_US_MAX)
 
     def _is_long_after(self, index: int) -> bool:
@@ -382,10 +413,13 @@ class _ChosenTime:
     def _repeats_clock(self, other: int, block: Block, own_us: list[int]) -> bool:
         """Returns whether a column has each row's time of day: as written, in UTC or the zone."""
         zone = Zone(self._mapping.zone or self._mapping.profile_zone or "UTC")
-        texts = (map(written, block.columns[it]) for it in (self._times[-1], other))
+        texts = (map(written, block.columns[index]) for index in (self._times[-1], other))
         for time_us, own, text in zip(own_us, *texts, strict=True):
             if (clock := clock_of(text)) and clock != (clock_of(own) or clock_of(clock_in(own))):
-                gaps_us = (time_us + it - clock.clock_us for it in (0, *zone.offsets(time_us)))
+                gaps_us = (
+                    time_us + offset_us - clock.clock_us
+                    for offset_us in (0, *zone.offsets(time_us))
+                )
                 if all(SECOND_US <= gap_us % DAY_US <= DAY_US - SECOND_US for gap_us in gaps_us):
                     return False
         return True
@@ -396,14 +430,18 @@ class _ChosenTime:
         if columns.mostly(is_clock, other) == other:
             return partial(self._repeats_clock, other[0])
         # Spreadsheet days are rounded, and so is a spelled time beside a count.
-        own_form, form = (date_format("date", columns.cells(it[0])) for it in (times, other))
+        own_form, form = (
+            date_format("date", columns.cells(indexes[0])) for indexes in (times, other)
+        )
         margin_us = SECOND_US * (form == "excel" or bool(form and not own_form))
         if bool(form) != bool(own_form) and lacks_seconds(
             columns.cells((times if form else other)[0])
         ):
             margin_us = 60 * SECOND_US
         allowed_us = range(-margin_us, margin_us + 1)
-        own, others = ({*words(self._table.header[it[0]]).split()} for it in (times, other))
+        own, others = (
+            {*words(self._table.header[indexes[0]]).split()} for indexes in (times, other)
+        )
         if own != others and own ^ others <= {"local", "lst", "utc", "gmt"}:
             allowed_us = range(-_OFFSET_US_MAX, _OFFSET_US_MAX + 1, HOUR_US // 4)
         reader = self._reader(other)

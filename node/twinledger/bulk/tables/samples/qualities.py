@@ -43,20 +43,20 @@ def take_quality(
         likely = [columns.take(mapping.quality, "--quality")]
     else:
         free = sorted(columns.free.keys() - columns.typed())
-        headers = {each: folded(table.header[each]) for each in free}
-        likely = [each for each in free if _QUALITY.fullmatch(headers[each])]
+        headers = {index: folded(table.header[index]) for index in free}
+        likely = [index for index in free if _QUALITY.fullmatch(headers[index])]
         likely += columns.mostly(_VERDICT.match, free)
-        likely += [each for each in free if is_long and _STATUS.fullmatch(headers[each])]
+        likely += [index for index in free if is_long and _STATUS.fullmatch(headers[index])]
         flagged = columns.mostly(_FLAGS.match, free)
-        likely += [each for each in flagged if _has_bad_flag(table, each)][-1:]
+        likely += [index for index in flagged if _has_bad_flag(table, index)][-1:]
         likely = list(dict.fromkeys(likely))
         likely = likely if has_values or len(likely) < len(columns.free) else []
     if not likely:
         if mapping.good:
             doubts.add("--good needs the column of qualities: add --quality COL", "good quality")
         return None
-    for each in likely:
-        columns.free.pop(each, None)
+    for column in likely:
+        columns.free.pop(column, None)
     if mapping.good and not likely[1:]:
         return likely[0]
     qualities = _qualities(table, likely)
@@ -69,7 +69,7 @@ def take_quality(
         or any(_VERDICT.match(quality) or _FLAGS.match(quality) for quality in qualities)
         or all(map(_YES_OR_NO.fullmatch, qualities))
     )
-    is_plain |= any(folded(table.header[it]).startswith(("valid", "gültig")) for it in likely)
+    is_plain |= any(folded(table.header[index]).startswith(("valid", "gültig")) for index in likely)
     if not (is_plain or is_long or has_values or mapping.quality or mapping.good):
         columns.free = dict.fromkeys(sorted({*columns.free, *likely}))
         note = f"rows of all qualities are taken, with {table.labels(likely)} as a series"
@@ -83,7 +83,7 @@ def take_quality(
 
 
 def _has_bad_flag(table: Table, column: int) -> bool:
-    cells = (it for block in table.blocks() for it in {*block.columns[column]})
+    cells = (cell for block in table.blocks() for cell in {*block.columns[column]})
     return any(_BAD_FLAG.match(written(cell)) for cell in cells)
 
 

@@ -118,11 +118,13 @@ class SampleReader:
             is_one_series=self._is_one_series,
         )
         is_own = list(table.header) in _OWN_HEADERS and table.separator == ","
-        is_own = is_own and all(OWN_TIME.fullmatch(written(it)) for it in first.columns[0][:100])
+        is_own = is_own and all(
+            OWN_TIME.fullmatch(written(cell)) for cell in first.columns[0][:100]
+        )
         style = Style.EXACT if is_own or self._is_one_series else Style.SAMPLES
         self._types = types = SeriesTypes(table, layout, mapping, doubts, one_series)
         self._values = ValueReader(table, mapping, style, doubts, self._all_cells, types.subject)
-        self._good = {each.strip().casefold() for each in mapping.good}
+        self._good = {quality.strip().casefold() for quality in mapping.good}
         self._name_in = lru_cache(maxsize=65_536, typed=True)(name_in)
         self._keys: set[SeriesKey] = set()
         self._affixes = table.affixes if isinstance(table, LongTable) else {}
@@ -182,7 +184,7 @@ class SampleReader:
         yield from unused_cells(table, block, self.layout.unused)
         keep = self._good_rows(block)
         if keep is not None and self.layout.quality is not None:
-            bad = compress(block.columns[self.layout.quality], (not each for each in keep))
+            bad = compress(block.columns[self.layout.quality], (not is_kept for is_kept in keep))
             for quality, count in Counter(map(written, bad)).items():
                 is_named = quality in self._bad_qualities or len(self._bad_qualities) < _NAMED_MAX
                 self._bad_qualities[quality if is_named else "others"] += count
@@ -254,7 +256,7 @@ class SampleReader:
             return ""
         unit = labels.get(units.get(column, -1))
         header = self._table.header[column]
-        before = tuple(f"{each or '-'}/" for each in sensor)
+        before = tuple(f"{part or '-'}/" for part in sensor)
         implied = header if before and not name else ""
         affixes = Affixes(before, f" [{unit}]" if unit else "", len(before), implied)
         return affixes.noted_in(self._affixes, name or header)
@@ -280,7 +282,7 @@ class SampleReader:
         own = key.twin, self.layout.new_names.get(key.series, key.series)
         names = own if self._tags is None else self._tags.get(key.series)
         if rows and not self._is_one_series and (not key.series or (names and not names[0])):
-            yield from (self._table.refusal(block.row(each), NO_NAME) for each in rows)
+            yield from (self._table.refusal(block.row(index), NO_NAME) for index in rows)
             yield Tally(Item.READINGS, Fate.REFUSED, len(rows))
             return
         if names is None:
@@ -357,7 +359,9 @@ class SampleReader:
         yield from [Note(example, is_routine=True)] if example else []
         notes = list(chain(table.notes, self.layout.notes, self._values.notes))
         if self._bad_qualities:
-            counts = listed(f"{quoted(it)} ({n:,})" for it, n in self._bad_qualities.most_common())
+            counts = listed(
+                f"{quoted(quality)} ({n:,})" for quality, n in self._bad_qualities.most_common()
+            )
             notes.append(f"rows of these qualities are left out as gaps: {counts}")
         notes += self.times.notes()
         if self._values.has_nulls:

@@ -180,7 +180,9 @@ class SensorSearch:
             if header not in self._texts and header not in self._ids
         ]
         rest = [number for number in numbers if number not in declared]
-        candidates.update(it for it in rest if self._may_number(it, is_first=it == numbers[0]))
+        candidates.update(
+            index for index in rest if self._may_number(index, is_first=index == numbers[0])
+        )
         among = [
             header
             for header in self._headers
@@ -188,9 +190,9 @@ class SensorSearch:
         ]
         # Every row has its sensor's number, while readings have gaps.
         among = [
-            it
-            for it in among
-            if it in candidates or 20 * first.columns[it].count("") <= len(first.lines)
+            index
+            for index in among
+            if index in candidates or 20 * first.columns[index].count("") <= len(first.lines)
         ]
         telling = (
             telling_columns(first, times + keys, filter(self._may_be_label, among)) if among else []
@@ -198,18 +200,18 @@ class SensorSearch:
         candidates.update(telling)
         if not candidates or len(self._headers) == 1:
             return Sensors()
-        readings = sorted(numbers, key=lambda it: it not in declared)[:_READINGS_MAX]
+        readings = sorted(numbers, key=lambda index: index not in declared)[:_READINGS_MAX]
         survey = LabelSurvey(self._table.blocks(), sorted(candidates), times, keys, readings)
         roles: defaultdict[_Role, list[int]] = defaultdict(list)
-        for index in sorted(candidates, key=lambda it: (not self._is_quantity(it), it)):
+        for index in sorted(candidates, key=lambda index: (not self._is_quantity(index), index)):
             role = self._role(survey, index)
             if role in (_Role.LIKELY, _Role.POSSIBLE) and not self._is_evident(survey, index):
                 role = _Role.UNPROVEN
             roles[role].append(index)
         named = roles[_Role.SENSOR] + roles[_Role.LIKELY]
         if telling:  # no further column is needed to tell the rows of one time apart
-            others = [it for it in roles[_Role.POSSIBLE] if not survey.shares_times(it)]
-            roles[_Role.POSSIBLE] = [it for it in (*telling, *others) if it not in named]
+            others = [index for index in roles[_Role.POSSIBLE] if not survey.shares_times(index)]
+            roles[_Role.POSSIBLE] = [index for index in (*telling, *others) if index not in named]
         chosen = survey.independent(named + roles[_Role.POSSIBLE]) or roles[_Role.LAST_RESORT][:1]
         if roles[_Role.UNPROVEN] and not chosen:
             label = self._table.label(roles[_Role.UNPROVEN][0])
@@ -217,15 +219,17 @@ class SensorSearch:
             note += f" --group-by {label}"
             self._columns.notes.append(advising(note, "group_by", weight=Weight.NOTE))
         return Sensors(
-            sorted(chosen, key=lambda it: (self._is_quantity(it), it)),
+            sorted(chosen, key=lambda index: (self._is_quantity(index), index)),
             is_certain=bool(roles[_Role.SENSOR]) and {*chosen} <= {*named},
             is_needed=any(map(survey.shares_times, chosen)),
             is_likely=all(
-                "" not in survey.texts(it) and (it in named or survey.shares_times(it))
-                for it in chosen
+                "" not in survey.texts(index) and (index in named or survey.shares_times(index))
+                for index in chosen
             ),
-            are_numbers=not self._columns.mostly(lambda it: form_of(it) in (WORD, DIGITS), chosen),
-            constant={each: self._columns.cells(each)[0] for each in roles[_Role.ONE_NAME]},
+            are_numbers=not self._columns.mostly(
+                lambda cell: form_of(cell) in (WORD, DIGITS), chosen
+            ),
+            constant={index: self._columns.cells(index)[0] for index in roles[_Role.ONE_NAME]},
         )
 
     def _is_quantity(self, index: int) -> bool:
@@ -386,9 +390,9 @@ def _is_unique(counts: Counter[str]) -> bool:
 
 def _is_state(header: str, counts: Counter[str]) -> bool:
     """Every row has its sensor's name, while events and flags come and go."""
-    names = [it for it in counts if form_of(it) not in (NUMBER, EMPTY)]
+    names = [text for text in counts if form_of(text) not in (NUMBER, EMPTY)]
     is_sparse = (
-        4 * sum(count for it, count in counts.items() if form_of(it) == EMPTY) > counts.total()
+        4 * sum(count for text, count in counts.items() if form_of(text) == EMPTY) > counts.total()
     )
     others = [name for name in names if not _STATE_CELL.fullmatch(name)]
     is_wind = all(map(_COMPASS.fullmatch, others)) and (

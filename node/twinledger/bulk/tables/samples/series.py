@@ -69,7 +69,9 @@ class SeriesTypes:
         is_wide = len(layout.values) > 1 and not mapping.column
         self._takes_loose = is_wide if one_series is None else mapping.strip_units
         self._units: dict[SeriesKey, str] = {}
-        self._unit_above = cache(lambda it: table.unit(it) or layout.stated_units.get(it, ""))
+        self._unit_above = cache(
+            lambda index: table.unit(index) or layout.stated_units.get(index, "")
+        )
         self.subject = lru_cache(maxsize=65_536)(self._subject)
         self.has_texts = Kind.WORD in self._forced.values()
 
@@ -97,7 +99,7 @@ class SeriesTypes:
     def check_given_units(self, keys: set[SeriesKey]) -> None:
         """A series may be absent, but its name may be a typo while another has no unit given."""
         given = self._given_units.keys()
-        absent = given - {it for key in keys for it in key[1:]}
+        absent = given - {part for key in keys for part in key[1:]}
         if absent and any(given.isdisjoint(key[1:]) for key in keys):
             name = min(absent, key=str)
             label = quoted(name) if isinstance(name, str) else self._table.label(name)
@@ -149,7 +151,9 @@ class SeriesTypes:
                 choices |= {value: choice for value in self._layout.values if value not in choices}
             elif self._layout.series is None and not self._layout.groups:
                 named = [
-                    i for i, it in self._layout.values.items() if name in (it, self._one_series)
+                    i
+                    for i, header in self._layout.values.items()
+                    if name in (header, self._one_series)
                 ]
                 is_series = named and self._table.find(name) is None
                 choices[named[0] if is_series else self._table.index(name, option)] = choice

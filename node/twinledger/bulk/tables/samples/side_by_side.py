@@ -56,8 +56,10 @@ def stacked(
     Raises:
         LedgerError: BAD_REQUEST if --time COL=own does not fit; FILE_AMBIGUOUS.
     """
-    options = [time_option(table, each) for each in mapping.time]
-    own = sorted({table.index(it, "--time") for it, marks in options if "own" in marks})
+    options = [time_option(table, option) for option in mapping.time]
+    own = sorted(
+        {table.index(reference, "--time") for reference, marks in options if "own" in marks}
+    )
     dated = [
         i
         for i, column in enumerate(first.columns)
@@ -68,9 +70,9 @@ def stacked(
     columns = Columns(table, first, mapping, doubts)
     times, left_out = _take_times(table, columns, own, dated)
     starts = [time[0] for time in times]
-    zones = {stated_zone([heading_of(table, it) for it in time]) for time in times}
+    zones = {stated_zone([heading_of(table, index) for index in time]) for time in times}
     needs_runs = len(zones) > 1 or one_series is not None or _OF_ONE_TABLE & mapping.given().keys()
-    groups = [columns.take(each, "--group-by") for each in mapping.group_by]
+    groups = [columns.take(reference, "--group-by") for reference in mapping.group_by]
     side = side_of_values(table, columns, times, columns.free)
     if not own and not _are_alike(table, columns, times):
         _ask_whose_times(table, times, "" if needs_runs else side, doubts)
@@ -84,7 +86,7 @@ def stacked(
     is_chosen = bool(chosen)
     names = columns.take_rest(chosen)
     times_of = {name: owners[name] for name in names}
-    if is_chosen and len({it[0] for it in times_of.values()}) == 1:
+    if is_chosen and len({time_columns[0] for time_columns in times_of.values()}) == 1:
         return table, replace(mapping, time=tuple(map(table.reference, times_of[min(names)])))
     if needs_runs:
         if not own:
@@ -95,16 +97,19 @@ def stacked(
     keys = {time[0]: [i for i in groups if owners[i] == time or i in shared] for time in times}
     declared = {*columns.typed(), *(names if is_chosen else ())}
     _check_sensors(table, first, columns, owners, keys, declared, doubts)
-    renamed = {table.find(column_in(table, it)[0]) for it in mapping.rename}
-    columns.check_names({i: it for i, it in names.items() if i not in renamed})
+    renamed = {table.find(column_in(table, rename)[0]) for rename in mapping.rename}
+    columns.check_names({i: name for i, name in names.items() if i not in renamed})
     doubts.stop_if_any()
     sentences = {
         f"each of the columns {{}} has the times of the values {side} it": starts,
         "each name in {} has series of its own": groups,
         **left_out,
     }
-    notes = [text.format(table.labels(it)) for text, it in sentences.items() if it]
-    values = [_Values(i, names[i], table.unit(i), it, keys[it[0]]) for i, it in times_of.items()]
+    notes = [text.format(table.labels(indexes)) for text, indexes in sentences.items() if indexes]
+    values = [
+        _Values(i, names[i], table.unit(i), time_columns, keys[time_columns[0]])
+        for i, time_columns in times_of.items()
+    ]
     header = [table.reference(starts[0]), *_AFTER_TIME]
     affixes: dict[str, Affixes] = {}
     long = LongTable.of(
@@ -118,7 +123,7 @@ def _take_times(
     table: Table, columns: Columns, own: list[int], dated: list[int]
 ) -> tuple[list[list[int]], dict[str, list[int]]]:
     """Returns each table's columns of times, and the columns to leave out, by their note."""
-    starts = own or [it for it in dated if it in columns.free]
+    starts = own or [index for index in dated if index in columns.free]
     clocks = columns.mostly(is_clock, (start + 1 for start in starts if start + 1 in columns.free))
     ends = [end for end in _ends(table, columns, starts, clocks) if end not in own]
     starts = [start for start in starts if start not in ends]
@@ -138,12 +143,12 @@ def _times_by_column(indexes: list[int], times: list[list[int]], side: str) -> d
 def _stack(values: Sequence[_Values], affixes: dict[str, Affixes], block: Block) -> Block:
     """Returns a row for each value. A line without any becomes an empty row."""
     rows: list[Row] = []
-    for each in values:
-        times = _texts(block, each.times)
-        series = _names(block, each.keys, each.name, affixes)
-        cells = zip(block.lines, times, series, block.columns[each.column], strict=True)
+    for column in values:
+        times = _texts(block, column.times)
+        series = _names(block, column.keys, column.name, affixes)
+        cells = zip(block.lines, times, series, block.columns[column.column], strict=True)
         rows += [
-            (line, (time, name, cell, each.unit))
+            (line, (time, name, cell, column.unit))
             for line, time, name, cell in cells
             if time or written(cell)
         ]
@@ -162,7 +167,7 @@ def _long_mapping(
         index = table.find(column)
         return option if index is None else f"{names.get(index, column)}={rest}".removesuffix("=")
 
-    is_local = any("local" in time_option(table, each)[1] for each in mapping.time)
+    is_local = any("local" in time_option(table, option)[1] for option in mapping.time)
     return replace(
         mapping,
         time=(f"{time}=local" if is_local else time,),
@@ -184,8 +189,12 @@ def _ends(
 ) -> list[int]:
     """Returns the columns right after a time that hold the end of its interval."""
     after = [start + 1 + (start + 1 in clocks) for start in starts]
-    named = [it for it in after if it in columns.free and END_WORDS.search(words(table.header[it]))]
-    ends = columns.mostly(lambda it: looks_like_time(it) or is_clock(it), named)
+    named = [
+        index
+        for index in after
+        if index in columns.free and END_WORDS.search(words(table.header[index]))
+    ]
+    ends = columns.mostly(lambda cell: looks_like_time(cell) or is_clock(cell), named)
     return ends + columns.mostly(is_clock, (end + 1 for end in ends if end + 1 in columns.free))
 
 
@@ -196,8 +205,9 @@ def _ask_whose_times(table: Table, times: list[list[int]], side: str, doubts: Do
     if not (side and starts[1:] and have_alike_headers(table, starts)) or len(named) == 1:
         return
     first, *others = ([*map(table.reference, time)] for time in times)
+    labels = listed(table.label(time_columns[0]) for time_columns in times)
     doubts.add(
-        f"the time may be in the columns {listed(table.label(it[0]) for it in times)}: add --time"
+        f"the time may be in the columns {labels}: add --time"
         f" COL=own for each if it has the times of the values {side} it, or else choose one with"
         " --time COL, and its values with --column COL",
         "time column ignore",
@@ -205,7 +215,7 @@ def _ask_whose_times(table: Table, times: list[list[int]], side: str, doubts: Do
             own_answer(table, times, side),
             FileAnswer(
                 f"all values are of the time in column {first[0]}",
-                {"time": first, "ignore": [it for other in others for it in other]},
+                {"time": first, "ignore": [index for other in others for index in other]},
             ),
         ],
     )
@@ -246,7 +256,10 @@ def _names(block: Block, keys: Sequence[int], name: str, affixes: dict[str, Affi
     if not keys:
         return [name] * len(block.lines)
     sensors = ([f"{name_in(cell) or '-'}/" for cell in block.columns[key]] for key in keys)
-    return [Affixes(it, "", len(keys)).noted_in(affixes, name) for it in zip(*sensors, strict=True)]
+    return [
+        Affixes(parts, "", len(keys)).noted_in(affixes, name)
+        for parts in zip(*sensors, strict=True)
+    ]
 
 
 def _texts(block: Block, time: Sequence[int]) -> list[str]:
@@ -262,9 +275,9 @@ def _texts(block: Block, time: Sequence[int]) -> list[str]:
 def _counters(table: Table, columns: Columns, starts: Sequence[int]) -> list[int]:
     """Returns the columns of row numbers, if each table begins with one."""
     before = [start - 1 for start in starts]
-    if -1 in before or len({table.header[it] for it in before}) > 1:
+    if -1 in before or len({table.header[index] for index in before}) > 1:
         return []
-    pairs = [it for index in before for it in pairwise(columns.cells(index))]
+    pairs = [pair for index in before for pair in pairwise(columns.cells(index))]
     counts = all(re.fullmatch(r"\d{2,20}", a + b) and int(b) - int(a) == 1 for a, b in pairs)
     return before if pairs and counts else []
 
@@ -274,7 +287,7 @@ def _are_alike(table: Table, columns: Columns, times: Sequence[Sequence[int]]) -
 
     A column such as "Time of maximum" says nothing about the values after it.
     """
-    values = [it for it in columns.free if columns.cells(it)]
+    values = [index for index in columns.free if columns.cells(index)]
     starts = [time[0] for time in times]
     if not starts[1:] or {bisect(starts, value) - 1 for value in values} != {*range(len(starts))}:
         return False

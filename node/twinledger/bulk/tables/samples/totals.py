@@ -99,7 +99,9 @@ def _finder(table: Table, first: Block, mapping: TableMapping) -> Callable[[Bloc
         if METER.fullmatch(header) or header.endswith(("id", "twin"))
     )
     dated = [i for i, column in enumerate(first.columns) if looks_like_time(written(column[0]))]
-    starts, ends = ([i for i in dated if it.search(headers[i])] for it in (START_WORDS, END_WORDS))
+    starts, ends = (
+        [i for i in dated if pattern.search(headers[i])] for pattern in (START_WORDS, END_WORDS)
+    )
     if len(starts) != 1 or ends != [starts[0] + 1]:
         return _Marks(table, first, dated, keys, is_expected=bool(mapping.totals)).totals_in
     lines = _Periods(table, starts[0], dated, keys).total_lines()
@@ -133,9 +135,9 @@ class _Marks:
         }
         self._values = [head for head in heads if head not in keys and head not in dated]
         self._labels = [
-            i for i in self._values if not any(numeral_of(written(it)) for it in heads[i])
+            i for i in self._values if not any(numeral_of(written(cell)) for cell in heads[i])
         ]
-        self._times = [i for i in dated[:1] if any(":" in str(it) for it in heads.get(i, ()))]
+        self._times = [i for i in dated[:1] if any(":" in str(cell) for cell in heads.get(i, ()))]
         self._is_likely = cache(self._marks_totals)
         # Where no cell prevails, "Total power" names a series.
         usual = {i: Counter(heads[i]).most_common(1)[0] for i in self._labels}
@@ -149,20 +151,22 @@ class _Marks:
         """Returns the lines of a block's totals."""
         lines = self._marked_lines(block)
         hints = self._hints(block, lines)
-        if any(it not in self._verdicts for it in hints.values()):
+        if any(hint not in self._verdicts for hint in hints.values()):
             detail = f"{self._table.name} has too many rows that may be totals"
             raise LedgerError(Code.FILE_TOO_LARGE, f"{detail}; split it, or add --totals keep")
-        return lines.union(line for line, it in hints.items() if self._verdicts[it])
+        return lines.union(line for line, hint in hints.items() if self._verdicts[hint])
 
     def _with_word(self, cells: Sequence[Any]) -> set[str]:
         return {
-            it for it in {*cells} - self._usual if isinstance(it, str) and _WORD.search(it[:80])
+            cell
+            for cell in {*cells} - self._usual
+            if isinstance(cell, str) and _WORD.search(cell[:80])
         }
 
     def _hints(self, block: Block, marked: set[int]) -> dict[int, _Hint]:
         """Returns the hints of a block, by line. Remarks count without their numbers."""
         texts = {
-            i: {it: _DIGITS.sub("", it) for it in self._with_word(block.columns[i])}
+            i: {cell: _DIGITS.sub("", cell) for cell in self._with_word(block.columns[i])}
             for i in self._remarks
         }
         for i in self._times if self._has_words or any(texts.values()) else ():
@@ -186,9 +190,9 @@ class _Marks:
     @cached_property
     def _verdicts(self) -> dict[_Hint | None, bool]:
         """For each examined hint, whether enough of its rows add up those above or below them."""
-        groups = groupby(self._hinted_rows(), lambda it: it[:2])
+        groups = groupby(self._hinted_rows(), lambda entry: entry[:2])
         runs = [
-            (hint, bool(line), self._sums(it[2] for it in run))
+            (hint, bool(line), self._sums(entry[2] for entry in run))
             for (hint, line), run in islice(groups, _SUMS_MAX // (len(self._values) + 1))
         ]
         counts = Counter(hint for hint, _, _ in runs)
@@ -240,7 +244,9 @@ class _Marks:
         if index in self._times:
             days = {cell for cell in cells if isinstance(cell, str) and ":" not in cell}
             return set(filter(looks_like_time, days))
-        return {it for it in {*cells} if isinstance(it, str) and _WORD.fullmatch(it.strip())}
+        return {
+            cell for cell in {*cells} if isinstance(cell, str) and _WORD.fullmatch(cell.strip())
+        }
 
     def _marks_totals(self, index: int) -> bool:
         """A word among empty cells is enough. A midnight or a machine's mode must add up."""
@@ -248,15 +254,17 @@ class _Marks:
         if index in self._labels and 2 * cells.count("") > len(cells):
             return True
         rows = (cells for _, cells in _rows(self._table))
-        runs = groupby(rows, lambda it: bool(self._marks(index, [it[index]])))
+        runs = groupby(rows, lambda row: bool(self._marks(index, [row[index]])))
         sums = [
             (is_marked, self._sums(islice(run, 1) if is_marked else run))
             for is_marked, run in islice(runs, _RUNS_EXAMINED)
         ]
         for side in (sums, sums[::-1]):  # a total stands below its rows, or above them
-            pairs = [(it, run) for (is_marked, it), (_, run) in pairwise(side) if is_marked]
+            pairs = [(total, run) for (is_marked, total), (_, run) in pairwise(side) if is_marked]
             for column in self._values:
-                fits = [_adds_up(it[column], run[column]) for it, run in pairs if run[column][1]]
+                fits = [
+                    _adds_up(total[column], run[column]) for total, run in pairs if run[column][1]
+                ]
                 if any(fits) and sum(fits) >= self._share_min * len(fits):
                     return True
         return False
@@ -265,7 +273,7 @@ class _Marks:
         sums = dict.fromkeys(self._values, (0.0, 0))
         while some := [*islice(rows, _ROWS_AT_ONCE)]:
             for index in sums:
-                for cell, count in Counter(it[index] for it in some).items():
+                for cell, count in Counter(row[index] for row in some).items():
                     if number := _number(cell):
                         sums[index] = sums[index][0] + number * count, sums[index][1] + count
         return sums
@@ -317,9 +325,12 @@ class _Periods:
         pairs = [(written(total[other]), written(row[other])) for other in self._others]
         return (
             all(total[key] in ("", row[key]) for key in self._keys)
-            and all(it in ("", own) or numeral_of(it) or _is_remark(it, own) for it, own in pairs)
+            and all(
+                cell in ("", own) or numeral_of(cell) or _is_remark(cell, own)
+                for cell, own in pairs
+            )
             and (
-                any(numeral_of(it) and own for it, own in pairs)
+                any(numeral_of(cell) and own for cell, own in pairs)
                 or not any(numeral_of(own) for _, own in pairs)
             )
             and _is_longer(total[self._span], row[self._span])

@@ -27,9 +27,9 @@ def cells_in(line: str) -> list[str]:
 
 def has_remarks(lines: Sequence[str], width: int) -> bool:
     """Returns whether some rows of numbers have one more cell, a word such as "Provisional"."""
-    longer = {Shape((0, it)).forms for it in map(cells_in, lines) if len(it) == width + 1}
-    longer = {each for each in longer if each[0] != WORD}
-    return bool(longer) and all(each.find(WORD) == width for each in longer)
+    longer = {Shape((0, cells)).forms for cells in map(cells_in, lines) if len(cells) == width + 1}
+    longer = {row_forms for row_forms in longer if row_forms[0] != WORD}
+    return bool(longer) and all(row_forms.find(WORD) == width for row_forms in longer)
 
 
 def head_rows(lines: Sequence[tuple[int, str]]) -> list[Row]:
@@ -73,7 +73,7 @@ def _fitted(line: str, below: str, data: Shape) -> list[str]:
             cells = [*cells[:clock], "", *cells[clock:]]  # noqa: PLW2901 - one name for two cells
         forms = zip(cells, data.forms, strict=False)
         is_shifted = TIME in data.forms and any(
-            it.lower() == "time" and form == NUMBER for it, form in forms
+            cell.lower() == "time" and form == NUMBER for cell, form in forms
         )
         if len(cells) == data.width and not is_shifted:
             return cells

@@ -179,7 +179,7 @@ def code_page_of(pieces: Iterable[bytes], name: str, line: int = 0) -> str:
         return WESTERN
     best, *others = readings = _readings(words)
     example = max(western.odd or [0], key=lambda i: best.words[i] != western.words[i])
-    mixed = [each for each in in_utf8 if re.search(rb"[\xc2-\xc5\xe2]", each)]
+    mixed = [word for word in in_utf8 if re.search(rb"[\xc2-\xc5\xe2]", word)]
     if mixed and (best.faults or 2 * len(mixed) >= len(words)):
         rest = _readings([word for word in words if word not in in_utf8])
         problem = f"not UTF-8, although {quoted(mixed[0])} is"
@@ -221,7 +221,7 @@ def decoded(raw: bytes, encoding: str) -> str:
 def _rivals(words: Sequence[bytes]) -> list[_Reading]:
     """Returns the flawless readings of a text that passes for CP1252, but not plainly."""
     texts = {i: word.decode(WESTERN, "replace") for i, word in enumerate(words)}
-    rare = [i for i, each in texts.items() if re.search(_RARE_IN_WEST, each.lower())]
+    rare = [i for i, text in texts.items() if re.search(_RARE_IN_WEST, text.lower())]
     readings = (_reading(page, words) for page in ("cp1250", "cp1254", "cp1257") if rare)
     rivals: dict[tuple[str, ...], _Reading] = {}
     for reading in readings:
@@ -237,7 +237,7 @@ def _is_western(western: _Reading, readings: Sequence[_Reading], words: Sequence
         return all(rival.faults_in_one_language for rival in rivals)
     (same,) = (reading for reading in readings if reading.words == western.words)  # Slovak, perhaps
     run = rb"[\x80-\xff]{2}" if 2 * same.faults > len(words) else _OTHER_SCRIPT
-    is_other_script = any(re.search(run, words[each]) for each in same.odd)
+    is_other_script = any(re.search(run, words[index]) for index in same.odd)
     return not is_other_script and all(
         rival[:2] >= western[:2] or rival[:2] > same[:2] for rival in rivals
     )
@@ -260,8 +260,8 @@ def _question(
     }
     advice = ", or ".join(f"--encoding {prefix}{page} for {word}" for page, word in words.items())
     answers = [
-        FileAnswer(f"{it} ({_PAGES[page][0]})", {"encoding": prefix + page})
-        for page, it in words.items()
+        FileAnswer(f"{word} ({_PAGES[page][0]})", {"encoding": prefix + page})
+        for page, word in words.items()
     ]
     doubts = Doubts(name)
     doubts.add(f"{problem}: add {advice}", "encoding", line=line, answers=answers)
@@ -294,24 +294,24 @@ def _readings(words: Sequence[bytes]) -> list[_Reading]:
 
 
 def _reading(page: str, raw: Sequence[bytes]) -> _Reading:
-    words = [each.decode(page, "replace") for each in raw]
-    text = _lower(" ".join(each[:_WORD_BYTES_MAX] for each in words))
+    words = [word.decode(page, "replace") for word in raw]
+    text = _lower(" ".join(word[:_WORD_BYTES_MAX] for word in words))
     languages: list[_Language] = list(_PAGES[page][1])
     if page == WESTERN:  # these two look like Turkish and Hungarian, unless something else shows
         is_icelandic = _pattern(_NOT_TURKISH).search(text) and not re.search("[çü]", text)
         languages += [_ICELANDIC] * bool(is_icelandic) + [_ESTONIAN] * ("ä" in text)
-    parts = [_parts(each[:_WORD_BYTES_MAX]) for each in words]
+    parts = [_parts(word[:_WORD_BYTES_MAX]) for word in words]
     if page == WESTERN:  # the letters of another script may all look like signs
         parts = [
             ["?"] if re.search(_OTHER_SCRIPT, a) else b for a, b in zip(raw, parts, strict=True)
         ]
     misfits = [
-        {i for i, word in enumerate(parts) if not all(_spells(language, it) for it in word)}
+        {i for i, word in enumerate(parts) if not all(_spells(language, part) for part in word)}
         for language in languages
     ]
     odd = sorted(set.intersection(*misfits))
     is_known = re.search(_KNOWN_WORD, text) and 2 * len(odd) <= len(words)
-    has_inner_capital = any(re.search("[a-z][À-Þ]", each) for each in words)
+    has_inner_capital = any(re.search("[a-z][À-Þ]", word) for word in words)
     rank = list(_PAGES).index(page) + len(_PAGES) * has_inner_capital
     return _Reading(not is_known, len(odd), min(map(len, misfits)), rank, page, words, odd)
 

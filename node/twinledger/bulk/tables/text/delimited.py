@@ -120,7 +120,11 @@ def _separator(lines: Sequence[str], mapping: TableMapping) -> str:
             + _WEIGHT_OF_HEADER * any(names_a_column(row, mapping) for row in rows)
         )
 
-    scores = {each: score(each) for each in _SEPARATORS if any(each in line for line in lines)}
+    scores = {
+        separator: score(separator)
+        for separator in _SEPARATORS
+        if any(separator in line for line in lines)
+    }
     best = max(scores, key=scores.__getitem__) if any(scores.values()) else ","
     return (
         _SPACES if not (mapping.id or mapping.source_column) and _is_aligned(lines, best) else best
@@ -168,7 +172,7 @@ class _Text:
                 *file.readlines(LINE_CHARACTERS_MAX),
             ]
         if self.separator == _SPACES:
-            filled = (each for each in enumerate(lines, line + 1) if each[1].strip())
+            filled = (numbered for numbered in enumerate(lines, line + 1) if numbered[1].strip())
             yield from head_rows(list(islice(filled, TITLE_ROWS_MAX // 3)))
             return
         index = 0
@@ -245,16 +249,16 @@ class _Text:
         """Returns the rows that begin in these lines, and the number of the last line read."""
         if not may_be_wrapped("".join(lines)):
             return self._rows(lines, file, line)
-        bare = (each.lstrip("\ufeff") or "\n" for each in lines)  # appended with a mark each
-        rows, line = self._rows([as_quoted(it, self.separator) for it in bare], file, line)
+        bare = (line.lstrip("\ufeff") or "\n" for line in lines)  # appended with a mark each
+        rows, line = self._rows([as_quoted(text, self.separator) for text in bare], file, line)
         return [(number, [*map(self.unwrap, cells)]) for number, cells in rows], line
 
     def _rows(self, lines: list[str], file: Iterator[str], line: int) -> tuple[list[Row], int]:
         if self.separator == _SPACES:
             return list(enumerate(map(cells_in, lines), line + 1)), line + len(lines)
-        if any('" ' in each for each in lines):
+        if any('" ' in line for line in lines):
             padding = re.compile(_SPACE_AFTER_QUOTE.format(re.escape(self.separator)))
-            lines = lines if self.separator == " " else [padding.sub("", it) for it in lines]
+            lines = lines if self.separator == " " else [padding.sub("", line) for line in lines]
         rows: list[Row] = []
         source = chain(lines, self._rest_of_row(file, line))
         reader = csv.reader(source, delimiter=self.separator, skipinitialspace=True, strict=True)

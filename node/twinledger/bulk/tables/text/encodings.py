@@ -71,9 +71,9 @@ def text_of(raw: bytes, name: str, given: str | None, declared: str) -> tuple[st
     if not encoding:
         # Templates declare a western encoding whatever they hold.
         is_western = re.search(r"(?i)1252|8859-1$|latin-?1|utf", declared)
-        for each in (_unmarked(raw[:_START_BYTES]), "ascii" if is_western else declared):
+        for candidate in (_unmarked(raw[:_START_BYTES]), "ascii" if is_western else declared):
             with suppress(ValueError, LookupError):
-                return raw.decode(each or "ascii"), False
+                return raw.decode(candidate or "ascii"), False
         encoding = code_page_of([raw], name)
     try:
         return decoded(raw, encoding), encoding == ASSUMED and not given
@@ -88,7 +88,7 @@ def _damaged(where: str, encoding: str) -> LedgerError:
 
 
 def _marked(start: bytes) -> str | None:
-    return next((each for mark, each in _MARKS.items() if start.startswith(mark)), None)
+    return next((encoding for mark, encoding in _MARKS.items() if start.startswith(mark)), None)
 
 
 def _unmarked(start: bytes) -> str:

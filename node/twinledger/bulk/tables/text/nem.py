@@ -92,7 +92,9 @@ class _File:
             if isinstance(record, _Readings):
                 counts.update(record.qualities)
             last = "" if isinstance(record, _Readings) else record[0][1][0]
-        inexact = [f"{counts[it]:,} {word} ({it})" for it, word in _INEXACT.items() if counts[it]]
+        inexact = [
+            f"{counts[flag]:,} {word} ({flag})" for flag, word in _INEXACT.items() if counts[flag]
+        ]
         if inexact and not self._has_qualities:
             sentence = f"readings that were not measured are taken too: {', '.join(inexact)}"
             yield advising(f"{sentence}; --good A leaves them out", "good", weight=Weight.NOTE)

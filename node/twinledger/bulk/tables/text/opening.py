@@ -104,8 +104,8 @@ def _below_odd_titles(
         return None
     with path.open("rb") as file:
         lines = file.read(LINE_CHARACTERS_MAX).splitlines(keepends=True)
-        head = [it.decode(errors="replace").replace("\0", _UNKNOWN) for it in lines[:HEAD_ROWS]]
-        last = max((line for line, it in enumerate(head, 1) if _UNKNOWN in it), default=0)
+        head = [line.decode(errors="replace").replace("\0", _UNKNOWN) for line in lines[:HEAD_ROWS]]
+        last = max((line for line, text in enumerate(head, 1) if _UNKNOWN in text), default=0)
         if last in (0, len(head)):
             return None
         rest = iter(lambda: file.read(LINE_CHARACTERS_MAX), b"")

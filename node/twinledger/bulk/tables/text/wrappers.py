@@ -35,7 +35,9 @@ def may_be_wrapped(text: str) -> bool:
         return True
     if ("=" in text and '="' in text) or ("x" in text and "_x000" in text):
         return True
-    return not text.isascii() and any(each in text for each in _INVISIBLE + "\u200c\u200d")
+    return not text.isascii() and any(
+        character in text for character in _INVISIBLE + "\u200c\u200d"
+    )
 
 
 def is_own_header(line: str) -> bool:
@@ -83,7 +85,9 @@ def with_invisible(cell: object) -> object:
     """Returns a cell as its file has it, if it has lost nothing but invisible characters."""
     if not isinstance(cell, Unwrapped):
         return cell
-    before, after = (it.translate(_WITHOUT_INVISIBLE).strip(_AROUND) for it in (cell.literal, cell))
+    before, after = (
+        text.translate(_WITHOUT_INVISIBLE).strip(_AROUND) for text in (cell.literal, cell)
+    )
     return cell.literal if before == after else cell
 
 

@@ -57,7 +57,7 @@ def find_order(
     dates = [date for date in by_text.values() if date.days]
     is_short = any(date.days and not re.search(r"\d{4}", text) for text, date in by_text.items())
     fitting = [order for order in ORDERS if all(order in date.days for date in dates)]
-    if fitting and all(len({date.days[it] for it in fitting}) == 1 for date in dates):
+    if fitting and all(len({date.days[order] for order in fitting}) == 1 for date in dates):
         return fitting[0], ""
     if proven := _by_steps(dates, fitting):
         return proven, "as the steps between the rows show"
@@ -66,12 +66,15 @@ def find_order(
         return stated or "", "as the file says"
     days = {day // DAY_US for day in certain_days(titles)}
     ends = [date for date in (dates[0], dates[-1]) if len({*date.days.values()}) == len(date.days)]
-    if len(titled := [it for it in fitting if any(end.days[it] in days for end in ends)]) == 1:
+    if (
+        len(titled := [order for order in fitting if any(end.days[order] in days for end in ends)])
+        == 1
+    ):
         return titled[0], "as a date in the titles shows"
     if "dmy" in fitting and not _oppose_day_first(dates, fitting):
         texts = [text for text, date in by_text.items() if date.days]
-        has_dots = not is_short and all("." in it for it in texts)
-        has_names = all(any(map(str.isalpha, it)) for it in texts)
+        has_dots = not is_short and all("." in text for text in texts)
+        has_names = all(any(map(str.isalpha, text)) for text in texts)
         if has_names or (has_dots and not _HALF_DAY.search(dates[0].text)):
             return "dmy", f"as is usual with {'named months' if has_names else 'dots'}"
     return _ask(dates, fitting, doubts, is_short=is_short), ""
@@ -79,8 +82,8 @@ def find_order(
 
 def _oppose_day_first(dates: Sequence[_Date], fitting: Sequence[str]) -> bool:
     """Returns whether the dates lie closer in another order, and are not just monthly."""
-    days = {it: [date.days[it] for date in dates] for it in fitting}
-    spans = {it: max(each) - min(each) for it, each in days.items()}
+    days = {order: [date.days[order] for date in dates] for order in fitting}
+    spans = {order: max(order_days) - min(order_days) for order, order_days in days.items()}
     is_monthly = _are_firsts(days["dmy"]) and all(len(date.hours) <= 1 for date in dates)
     return min(spans.values()) < spans["dmy"] and not is_monthly
 
@@ -123,13 +126,19 @@ def _by_steps(dates: Sequence[_Date], fitting: Sequence[str]) -> str | None:
     """Returns the only order in which the dates follow each other as a logger writes them."""
     if len(dates) == 1:
         return None
-    steps = {it: [b.days[it] - a.days[it] for a, b in pairwise(dates)] for it in fitting}
-    daily = [it for it in fitting if 5 * sum(abs(n) == 1 for n in steps[it]) >= 4 * len(steps[it])]
-    monthly = [it for it in fitting if all(abs(n) in _MONTH_DAYS for n in steps[it])]
+    steps = {
+        order: [b.days[order] - a.days[order] for a, b in pairwise(dates)] for order in fitting
+    }
+    daily = [
+        order
+        for order in fitting
+        if 5 * sum(abs(n) == 1 for n in steps[order]) >= 4 * len(steps[order])
+    ]
+    monthly = [order for order in fitting if all(abs(n) in _MONTH_DAYS for n in steps[order])]
     if len(monthly) == 1 and len(dates) > YEAR_MONTHS:
         return monthly[0]
     # Bills come weeks apart. Closer dates may be in order only because they were sorted as texts.
-    ordered = [it for it in fitting if min(steps[it]) > 0 or max(steps[it]) < 0]
+    ordered = [order for order in fitting if min(steps[order]) > 0 or max(steps[order]) < 0]
     are_bills = len(ordered) == 1 and min(map(abs, steps[ordered[0]])) >= _BILL_DAYS_MIN
     if are_bills and len(dates) > YEAR_MONTHS and not daily:
         return ordered[0]
@@ -137,7 +146,7 @@ def _by_steps(dates: Sequence[_Date], fitting: Sequence[str]) -> str | None:
         return None
     # Whole days may be a typical day of each month, or the first of each since January.
     if _runs_through_midnight(dates, steps[daily[0]]):
-        are_firsts = any(_are_firsts(date.days[it] for date in dates) for it in monthly)
+        are_firsts = any(_are_firsts(date.days[order] for date in dates) for order in monthly)
         are_whole = all(date.hours == dates[0].hours for date in dates)
         has_new_year = any(_are_firsts([date.days[daily[0]]]) for date in dates)
         is_open = len(dates) == YEAR_MONTHS or (are_firsts and are_whole and has_new_year)
@@ -152,7 +161,10 @@ def _runs_through_midnight(dates: Sequence[_Date], steps: Sequence[int]) -> bool
     for pair, step in zip(pairwise(dates), steps, strict=True):
         if abs(step) == 1 and all(date.hours for date in pair):
             before, after = (sorted(date.hours) for date in pair[::step])
-            usual = max((b - a for it in (before, after) for a, b in pairwise(it)), default=1)
+            usual = max(
+                (b - a for day_numbers in (before, after) for a, b in pairwise(day_numbers)),
+                default=1,
+            )
             if after[0] + 24 - before[-1] <= min(usual, 6):
                 return True
     return False
@@ -181,6 +193,6 @@ def _ask(dates: Sequence[_Date], fitting: list[str], doubts: Doubts, *, is_short
         f"{quoted(example.text)} {problem}: add --time-format {' or --time-format '.join(orders)}",
         "time_format",
         line=example.line,
-        answers=[FileAnswer(label(each), {"time_format": each}) for each in ranked],
+        answers=[FileAnswer(label(order), {"time_format": order}) for order in ranked],
     )
     return ranked[0]  # to find the other doubts

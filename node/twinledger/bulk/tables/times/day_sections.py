@@ -30,7 +30,9 @@ def with_dates(table: Table, first: Block, mapping: TableMapping) -> tuple[Table
         first = Block.of(head, len(table.header))
     heads = [list(map(written, column[:HEAD_ROWS])) for column in first.columns[:_COLUMNS_EXAMINED]]
     for clock, cells in enumerate(heads):
-        digits = 2 * sum(it in heading_of(table, clock).lower() for it in ("hh", "hhmm", "hhmmss"))
+        digits = 2 * sum(
+            pattern in heading_of(table, clock).lower() for pattern in ("hh", "hhmm", "hhmmss")
+        )
         if not any(_clock_us(cell, digits) is not None for cell in cells[:10]):
             continue
         rows = [i for i, cell in enumerate(cells) if _clock_us(cell, digits) is not None]
@@ -39,7 +41,7 @@ def with_dates(table: Table, first: Block, mapping: TableMapping) -> tuple[Table
         if _is_day(days[0]) and 3 * len(filled) <= 2 * len(days):
             if all(a != b for a, b in pairwise(filled)):
                 return _carried(table, clock - 1, clock, digits), mapping
-        elif not any(looks_like_time(written(it)) for it in first.row(rows[0])[1]) and (
+        elif not any(looks_like_time(written(cell)) for cell in first.row(rows[0])[1]) and (
             (names_time(table.header[clock]) or not clock)
             and any(map(_section_date, zip(*first.columns, strict=True)))
         ):

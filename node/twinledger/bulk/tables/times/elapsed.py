@@ -56,7 +56,7 @@ def ask_for_start(table: Table, first: Block, index: int, doubts: Doubts) -> Non
     if not cells or looks_like_time(cells[0]):
         return
     formats: Sequence[str | None] = [None]
-    if nearly_all(lambda it: is_clock(it) or _DURATION.fullmatch(it), cells):
+    if nearly_all(lambda cell: is_clock(cell) or _DURATION.fullmatch(cell), cells):
         problem, what = "has no date", "the first row's date, or the time from which it counts"
     elif match := _YEARLESS.fullmatch(cells[0]):
         problem, what = "has no year", "the first row's date"
@@ -116,7 +116,9 @@ def started(table: Table, mapping: TableMapping, doubts: Doubts) -> tuple[Table,
         note = f"the rows are {mapping.step} apart, from {mapping.start}"
 
         def reader() -> _Reader:  # a damaged or empty line takes its time too
-            top = min([*first.lines[:1], *(it for it, _ in first.misfits[:1])], default=0)
+            top = min(
+                [*first.lines[:1], *(misfit_at for misfit_at, _ in first.misfits[:1])], default=0
+            )
             return lambda line, _: _after(origin, (line - top) * step_ns)
     else:
         index = _time_column(table, first, mapping, doubts)
@@ -148,7 +150,7 @@ def _first_cells(first: Block, index: int) -> list[str]:
 
 
 def _time_column(table: Table, first: Block, mapping: TableMapping, doubts: Doubts) -> int:
-    times = [table.index(time_option(table, it)[0], "--time") for it in mapping.time]
+    times = [table.index(time_option(table, option)[0], "--time") for option in mapping.time]
     times = times or take_times(table, Columns(table, first, mapping, doubts), mapping, doubts, "")
     doubts.stop_if_any()
     cells = (NO_DATE.sub("", cell) for cell in _first_cells(first, times[0]))
@@ -174,7 +176,9 @@ def _column_reader(
             doubts.add(
                 f"the column {label} has no unit: add --time-format with {', '.join(_UNITS_NS)}",
                 "time_format",
-                answers=[FileAnswer(f"it counts {it}", {"time_format": it}) for it in _UNITS_NS],
+                answers=[
+                    FileAnswer(f"it counts {unit}", {"time_format": unit}) for unit in _UNITS_NS
+                ],
             )
             raise doubts.error()
         note = f"{label} counts {unit} from {mapping.start}"

@@ -69,16 +69,18 @@ class Run(NamedTuple):
 
 def runs_in(headers: Mapping[int, str]) -> list[Run]:
     """Returns the runs among some headers, given by their indexes."""
-    headers = {i: NO_DATE.sub("", it[:100]) for i, it in headers.items()}
+    headers = {i: NO_DATE.sub("", header[:100]) for i, header in headers.items()}
     months = {
-        i: MONTHS[word] for i, it in headers.items() if (word := it.lower().rstrip(".")) in MONTHS
+        i: MONTHS[word]
+        for i, header in headers.items()
+        if (word := header.lower().rstrip(".")) in MONTHS
     }
     if len(set(months.values())) == len(months) >= YEAR_MONTHS // 4:
         return [Run("", Span.MONTHS, list(months), list(months.values()))]
-    headers = {i: it for i, it in headers.items() if any(map(str.isdigit, it))}
+    headers = {i: header for i, header in headers.items() if any(map(str.isdigit, header))}
     if len(headers) <= 1:
         return []
-    if len(dates := [i for i, it in headers.items() if looks_like_time(it)]) > 1:
+    if len(dates := [i for i, header in headers.items() if looks_like_time(header)]) > 1:
         return [Run("", Span.DATES, dates)]
     for pattern, read in (
         (_CLOCKS, _clock_run),
@@ -91,15 +93,17 @@ def runs_in(headers: Mapping[int, str]) -> list[Run]:
                 before, *times, after = match.groups("")
                 name = re.sub(r"[(\[] [)\]]", "", f"{before.rstrip(' _-')} {after.lstrip(' _-')}")
                 groups[name.strip(" _-.:#")][index] = times
-        if runs := [run for each in groups.items() if (run := read(*each))]:
+        if runs := [run for group in groups.items() if (run := read(*group))]:
             return runs
     return []
 
 
 def unnamed_runs(numeric: Sequence[int]) -> list[Run]:
     """Returns the run that some columns of numbers may be, in a table without a header."""
-    stretches = groupby(enumerate(numeric), lambda it: it[1] - it[0])
-    labels = ({i: [str(n)] for n, (_, i) in enumerate(it, start=1)} for _, it in stretches)
+    stretches = groupby(enumerate(numeric), lambda pair: pair[1] - pair[0])
+    labels = (
+        {i: [str(n)] for n, (_, i) in enumerate(stretch, start=1)} for _, stretch in stretches
+    )
     runs = filter(None, (_numbered_run("", label) for label in labels))
     return [run._replace(is_sure=False) for run in runs if run.span is Span.INTERVALS]
 
@@ -114,7 +118,7 @@ def _minute(text: str) -> int:
 
 
 def _clock_run(name: str, labels: Mapping[int, Sequence[str]]) -> Run | None:
-    starts, ends = ([_minute(it[side]) for it in labels.values()] for side in (0, 1))
+    starts, ends = ([_minute(label[side]) for label in labels.values()] for side in (0, 1))
     if min(starts) < 0 or len(set(starts)) < (4 if name else 2):
         return None
     # A last 00:00 ends the day, and a gas day runs until 06:00 of the next date.
@@ -143,19 +147,21 @@ def _loose_run(name: str, labels: Mapping[int, Sequence[str]]) -> Run | None:
 
     def clock(text: str) -> str:
         text = text.zfill(4) if is_hhmm and text else text
-        return re.sub(r"^(\d\d??)[._]?(\d\d)?(?!\d)", lambda it: f"{it[1]}:{it[2] or '00'}", text)
+        return re.sub(
+            r"^(\d\d??)[._]?(\d\d)?(?!\d)", lambda match: f"{match[1]}:{match[2] or '00'}", text
+        )
 
-    is_hhmm = any(re.fullmatch(r"\d{4}", it[0]) for it in labels.values())
-    if not is_hhmm and all(it[0].isdigit() and not it[1] for it in labels.values()):
+    is_hhmm = any(re.fullmatch(r"\d{4}", label[0]) for label in labels.values())
+    if not is_hhmm and all(label[0].isdigit() and not label[1] for label in labels.values()):
         return None
-    run = _clock_run(name, {index: list(map(clock, it)) for index, it in labels.items()})
+    run = _clock_run(name, {index: list(map(clock, label)) for index, label in labels.items()})
     if not run or not run.ends or run.ends[-1] - run.starts[0] != DAY_MINUTES:
         return None
     return run._replace(is_sure=not run.name or len(labels) >= DAY_MINUTES // 60)
 
 
 def _numbered_run(name: str, labels: Mapping[int, Sequence[str]]) -> Run | None:
-    numbers = [int(it[0]) for it in labels.values()]
+    numbers = [int(label[0]) for label in labels.values()]
     count = len(labels)
     first = min(numbers)
     if first > 1 or sorted(numbers) != list(range(first, first + count)):

@@ -161,7 +161,9 @@ def _runs(table: Table) -> list[Run]:
     if any(table.header) or len(table.header) <= DAY_MINUTES // 60:
         return runs_in(dict(enumerate(table.header)))
     columns = enumerate(first_block(table).columns)
-    return unnamed_runs([i for i, it in columns if any(numeral_of(written(c)) for c in it[:20])])
+    return unnamed_runs(
+        [i for i, cells in columns if any(numeral_of(written(c)) for c in cells[:20])]
+    )
 
 
 class _Rows:
@@ -173,7 +175,7 @@ class _Rows:
         self._doubts = doubts
         self._model = model
         self._first = first_block(table)
-        own = tuple(it for it in mapping.ignore if it != _QUALITY)
+        own = tuple(reference for reference in mapping.ignore if reference != _QUALITY)
         self._columns = Columns(table, self._first, replace(mapping, ignore=own, rename=()), doubts)
         self._is_end = mapping.intervals == "end" if mapping.intervals else model.is_end
         self._minutes = model.ends if self._is_end and model.ends else model.starts
@@ -182,7 +184,7 @@ class _Rows:
         for position, start in enumerate(model.starts if self._step else ()):
             if start >= DAY_MINUTES:
                 self._clocks[position] = "?"
-        self._gaps = GAPS_AMONG_NUMBERS | {each.strip().lower() for each in mapping.gap}
+        self._gaps = GAPS_AMONG_NUMBERS | {gap_mark.strip().lower() for gap_mark in mapping.gap}
         self._times: list[int] = []
         self._parts: TimeParts | None = None
 
@@ -194,7 +196,9 @@ class _Rows:
         for index in self._model.columns:
             columns.free.pop(index, None)
         finder = TimeFinder(table, columns, self._mapping)
-        given = [table.index(time_option(table, it)[0], "--time") for it in self._mapping.time]
+        given = [
+            table.index(time_option(table, option)[0], "--time") for option in self._mapping.time
+        ]
         if span is Span.DATES:
             self._times = given or finder.clocks[:1]
             if not self._times and finder.dates():
@@ -227,7 +231,7 @@ class _Rows:
         twin = columns.take_optional(mapping.twin_column, "--twin-column")
         twin = columns.take_usual("twin", "twin id") if twin is None else twin
         values = self._take_values(runs)
-        units = [it for it in columns.free if UNIT_HEADER.fullmatch(table.header[it])][:1]
+        units = [index for index in columns.free if UNIT_HEADER.fullmatch(table.header[index])][:1]
         keys = self._take_keys(twin, units)
         has_qualities = any(qualities for _, qualities in values)
         time = table.reference(self._times[0]) if self._times else "time"
@@ -236,8 +240,8 @@ class _Rows:
         stated = [run.name if read_unit(run.name) else unit_in(run.name) for run, _ in values]
         if table.units:
             stated = [
-                it or table.unit(run.columns[0])
-                for it, (run, _) in zip(stated, values, strict=True)
+                unit or table.unit(run.columns[0])
+                for unit, (run, _) in zip(stated, values, strict=True)
             ]
 
         def block_of(block: Block) -> Block:
@@ -247,7 +251,7 @@ class _Rows:
             for line, day, row in zip(block.lines, self._dates(block), rows, strict=True):
                 names = tuple(f"{name} " for key in keys if (name := name_in(row[key])))
                 for (run, qualities), unit in zip(values, stated, strict=True):
-                    cells = [row[it] for it in run.columns]
+                    cells = [row[index] for index in run.columns]
                     times = self._times_of(day, cells)
                     count = len(times)
                     own = run.name if len(values) > 1 or not mapping.series else ""
@@ -263,10 +267,10 @@ class _Rows:
                         column.extend(added)
             return block._replace(lines=lines, columns=long)
 
-        unused = [it for it in columns.free if it not in units and columns.cells(it)]
+        unused = [index for index in columns.free if index not in units and columns.cells(index)]
         notes = list(self._notes(keys, unused))
         long_table = LongTable.of(
-            table, header, lambda it: block_of(self._padded(it)), self._times, notes
+            table, header, lambda block: block_of(self._padded(block)), self._times, notes
         )
         return long_table, replace(
             mapping,
@@ -303,7 +307,9 @@ class _Rows:
         return advising(f"{note} add --intervals start", "intervals", weight=Weight.NOTE)
 
     def _is_sure(self) -> bool:
-        is_meter = any(_SUPPLY_POINTS.intersection(words(it).split()) for it in self._table.header)
+        is_meter = any(
+            _SUPPLY_POINTS.intersection(words(header).split()) for header in self._table.header
+        )
         return bool(self._model.is_sure or is_meter or self._mapping.intervals)
 
     def _ask_if_unsure(self) -> None:
@@ -334,21 +340,23 @@ class _Rows:
         table = self._table
         columns = self._columns
         given = self._mapping.quality
-        flags = [it for it in runs if _STATUS.search(words(it.name)) or self._has_words(it.columns)]
-        values = [it for it in runs if it not in flags] or [self._model]
+        flags = [
+            run for run in runs if _STATUS.search(words(run.name)) or self._has_words(run.columns)
+        ]
+        values = [run for run in runs if run not in flags] or [self._model]
         for index in (column for run in values for column in run.columns):
             columns.free.pop(index, None)
         if any(column in columns.ignored for run in values for column in run.columns):
             detail = f"--ignore cannot leave out one of {self._range()}, which are one series"
             raise LedgerError(Code.BAD_REQUEST, f"{table.name}: {detail}")
         between = [[column + 1 for column in run.columns] for run in values]
-        of_row = [it for it in columns.free if _STATUS.search(words(table.header[it]))]
+        of_row = [index for index in columns.free if _STATUS.search(words(table.header[index]))]
         choices: list[Sequence[int]] = [flag.columns for flag in flags if flag not in values]
-        choices = choices or [it for it in between if columns.free.keys() >= set(it)]
+        choices = choices or [indexes for indexes in between if columns.free.keys() >= set(indexes)]
         if given and given != _QUALITY:
             of_row = [table.index(given, "--quality")]
             choices = [choice for choice in choices if of_row[0] in choice]
-        choices = choices or [[it] * len(self._model.columns) for it in of_row]
+        choices = choices or [[index] * len(self._model.columns) for index in of_row]
         choices = [
             choice
             for choice in choices
@@ -356,7 +364,7 @@ class _Rows:
         ]
         if len(choices) != len(values):
             choices = (choices[:1] or [()]) * len(values)
-        for index in (it for choice in choices for it in choice):
+        for index in (index for choice in choices for index in choice):
             columns.free.pop(index, None)
         return list(zip(values, choices, strict=True))
 
@@ -372,10 +380,12 @@ class _Rows:
         """Returns the columns that name a row's series: by their headers, or as dates repeat."""
         table, columns = self._table, self._columns
         given = columns.take_optional(self._mapping.series_column, "--series-column")
-        keys = [columns.take(each, "--group-by") for each in self._mapping.group_by]
+        keys = [columns.take(reference, "--group-by") for reference in self._mapping.group_by]
         keys += [] if given is None else [given]
-        headers = {it: words(table.header[it]) for it in columns.free if columns.cells(it)}
-        keys = keys or [it for it in headers if METER.fullmatch(headers[it])]
+        headers = {
+            index: words(table.header[index]) for index in columns.free if columns.cells(index)
+        }
+        keys = keys or [index for index in headers if METER.fullmatch(headers[index])]
         others = [
             index
             for index, header in headers.items()
@@ -391,7 +401,9 @@ class _Rows:
         rows = (
             row
             for block in table.blocks()
-            for row in zip(self._dates(block), *(block.columns[it] for it in used), strict=True)
+            for row in zip(
+                self._dates(block), *(block.columns[index] for index in used), strict=True
+            )
         )
         days, *rest = list(zip(*islice(rows, _ROWS_EXAMINED), strict=True)) or [()] * (
             1 + len(used)
@@ -400,7 +412,7 @@ class _Rows:
         owner = [] if twin is None else [twin]
 
         def count(*indexes: int, per_day: bool = True) -> int:
-            parts = [cells[it] for it in (*owner, *keys, *indexes)] + [days] * per_day
+            parts = [cells[index] for index in (*owner, *keys, *indexes)] + [days] * per_day
             return len(set(zip(*parts, strict=True))) or 1
 
         def is_row_id(index: int) -> bool:
@@ -446,10 +458,10 @@ class _Rows:
         width = len(self._table.header)
         if not (block.misfits and self._step and columns[0] + len(columns) == width):
             return block
-        widths = {min(width, columns[0] + it * 60 // self._step) for it in (23, 24)}
+        widths = {min(width, columns[0] + hours * 60 // self._step) for hours in (23, 24)}
         rows = list(map(block.row, range(len(block.lines))))
         rows += [
-            (at, [*it, *[""] * width][:width]) for at, it in block.misfits if len(it) in widths
+            (at, [*row, *[""] * width][:width]) for at, row in block.misfits if len(row) in widths
         ]
         misfits = [misfit for misfit in block.misfits if len(misfit[1]) not in widths]
         return Block.of(sorted(rows), width, misfits)._replace(remarks=block.remarks)
@@ -459,7 +471,8 @@ class _Rows:
         model = self._model
         if model.span is Span.DATES:
             return [
-                f"{MIDNIGHT.sub('', self._table.header[it])} {day}".strip() for it in model.columns
+                f"{MIDNIGHT.sub('', self._table.header[index])} {day}".strip()
+                for index in model.columns
             ]
         if model.span in (Span.DAYS, Span.MONTHS):
             return self._dates_of(day, cells)
@@ -467,21 +480,26 @@ class _Rows:
             filled = [written(cell).lower() not in self._gaps for cell in cells]
             hours, rest = divmod(sum(filled) * self._step, 60)
             if hours in (23, 25) and not rest:
-                minutes = ((it - 1 + self._is_end) * self._step for it in accumulate(filled))
+                minutes = (
+                    (filled_count - 1 + self._is_end) * self._step
+                    for filled_count in accumulate(filled)
+                )
                 pairs = zip(self._clocks, minutes, strict=True)
-                return [f"{day} {on_odd_day(clock, max(it, 0), hours)}" for clock, it in pairs]
+                return [
+                    f"{day} {on_odd_day(clock, max(minutes, 0), hours)}" for clock, minutes in pairs
+                ]
             if not any(filled[(count := len(cells) - self._clocks.count("?")) :]):
-                return [f"{day} {it}" for it in self._clocks[:count]]
-        return [f"{day} {it}" for it in self._clocks]
+                return [f"{day} {clock}" for clock in self._clocks[:count]]
+        return [f"{day} {clock}" for clock in self._clocks]
 
     def _dates_of(self, first: str, cells: Sequence[Any]) -> list[str]:
         if not (start := _month_of(first)):
             return [f"{first} ?"] * len(cells)
         if self._model.span is Span.MONTHS:
-            return [f"{start[0]:04}-{it:02}-01" for it in self._model.starts]
+            return [f"{start[0]:04}-{month:02}-01" for month in self._model.starts]
         count = calendar.monthrange(*start)[1]
         spare = {written(cell).lower() for cell in cells[count:]} - self._gaps
-        is_padding = all(re.fullmatch(r"[0.,]+|-?99[9.,0]*", it) for it in spare)
+        is_padding = all(re.fullmatch(r"[0.,]+|-?99[9.,0]*", cell) for cell in spare)
         days = self._model.starts[: count if is_padding else None]
         return [f"{start[0]:04}-{start[1]:02}-{day:02}" for day in days]
 

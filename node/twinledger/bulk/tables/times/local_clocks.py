@@ -95,7 +95,7 @@ class LocalClocks:
         if self._is_standard:
             days = {day: self.zone.seasons(day * DAY_US)[0] for day in days}
         stated = self._stated if self._is_overruled and not self.warnings else None
-        if stated and days != Zone(stated.zone).steady_offsets(it * DAY_US for it in days):
+        if stated and days != Zone(stated.zone).steady_offsets(day * DAY_US for day in days):
             sentence = (
                 f"--zone {self.zone.name} shifts the times, since {stated.source} says that they"
                 f" are in {stated.zone}; if that is true, use --zone {argument(stated.zone)}"
@@ -114,7 +114,7 @@ class LocalClocks:
         return Time(time.clock_us, offset_us)
 
     def _offset_on_day(self, name: str, day: int) -> int:
-        offsets = [parse_offset(each) or 0 for each in ABBREVIATIONS[name]]
+        offsets = [parse_offset(offset) or 0 for offset in ABBREVIATIONS[name]]
         noon_us = day * DAY_US + DAY_US // 2
         if self.zone.abbreviation(noon_us) == name:
             offsets = [self.zone.offsets(noon_us)[0]]
@@ -125,7 +125,9 @@ class LocalClocks:
                 f"several zones are called {name}: use --zone {' or --zone '.join(names)}",
                 "zone",
                 topic="--zone",
-                answers=[FileAnswer(f"{name} is {each}", {"zone": each}) for each in names],
+                answers=[
+                    FileAnswer(f"{name} is {zone_name}", {"zone": zone_name}) for zone_name in names
+                ],
             )
         self.abbreviations[f"{name} is {names[0]}"] = None
         return offsets[0]

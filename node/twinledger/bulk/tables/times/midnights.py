@@ -48,11 +48,12 @@ class Midnights:
         """Checks whether the times of one date rise towards its 00:00."""
         if neighbour.day == midnight.day and (not beyond or beyond.time_us < neighbour.time_us):
             clock = self._parts.clock_columns[0]
-            end, start = (self._parts.option(clock, it) for it in ("end", "start"))
+            end, start = (self._parts.option(clock, side) for side in ("end", "start"))
             (other,) = set(start).difference(end)
+            end_options = " ".join(f"--time {argument(option)}" for option in end)
             self._doubts.add(
                 f"00:00 on {quoted(midnight.day)} stands where that day ends: add"
-                f" {' '.join(f'--time {argument(it)}' for it in end)} if each 00:00 ends its date,"
+                f" {end_options} if each 00:00 ends its date,"
                 f" or else {argument(other)}",
                 "time",
                 topic="00:00",

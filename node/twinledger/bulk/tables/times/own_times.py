@@ -67,7 +67,7 @@ def own_answer(
 
 def can_stack(table: Table, columns: Columns, times: list[list[int]]) -> bool:
     """Returns whether --time COL=own reads these times: whole or with a clock, and of one zone."""
-    zones = {stated_zone([heading_of(table, it) for it in time]) for time in times}
+    zones = {stated_zone([heading_of(table, index) for index in time]) for time in times}
     return len(zones) == 1 and all(
         time[1:] in ([], [time[0] + 1]) and columns.mostly(is_clock, time) == time[1:]
         for time in times

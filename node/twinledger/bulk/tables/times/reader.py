@@ -173,7 +173,7 @@ class TimeReader:
             clocks = self._parts.clock_columns
             dates = {*self._columns} - {*clocks} if clocks else ()
             cells_at = enumerate(map(written, block.row(index)[1]))
-            return all(not it or (i in dates and looks_like_time(it)) for i, it in cells_at)
+            return all(not cell or (i in dates and looks_like_time(cell)) for i, cell in cells_at)
         cells = self._readings(block, index)
         zeros = "0.," if cause is BEYOND_DAY else ""
         return all(cell.strip(zeros) in GAPS_AMONG_NUMBERS for cell in cells)
@@ -188,7 +188,7 @@ class TimeReader:
             if clock_of(cell)
             or (_NAME.fullmatch(cell) and len({*block.columns[column][near]}) == 1)
         }
-        return [it for column, it in cells.items() if column not in names] or [*cells.values()]
+        return [cell for column, cell in cells.items() if column not in names] or [*cells.values()]
 
     def read(self, block: Block) -> Times:
         """Returns the times of a block's rows."""
@@ -242,12 +242,12 @@ class TimeReader:
                 else:
                     times.times_us[index] = changing[text] - offsets[which]
         if changing and not self._parts.is_marked("local"):
-            self._check_spring(block, [local.get(each) for each in texts], times)
+            self._check_spring(block, [local.get(text) for text in texts], times)
         return times
 
     def _fault(self, block: Block, index: int, cause: str, text: str) -> tuple[str, str]:
         """Returns the cause and the cell of a row without a time, which no pattern may cure."""
-        if not any(written(block.columns[it][index]) for it in self._columns):
+        if not any(written(block.columns[column][index]) for column in self._columns):
             return EMPTY_TIME, ""
         if clock_of(text.strip()):
             return NO_DAY, text
@@ -266,7 +266,9 @@ class TimeReader:
             for index, (cause, _) in times.faults.items()
             if cause is SKIPPED_TIME and any(map(numeral_of, self._readings(block, index)))
         }
-        firsts_us = {it // DAY_US: it for it in sorted(skipped, reverse=True)}.values()
+        firsts_us = {
+            clock_us // DAY_US: clock_us for clock_us in sorted(skipped, reverse=True)
+        }.values()
         for first_us in sorted(firsts_us)[:_SPRINGS_MAX]:
             self._check_skipped_hour(block, clocks_us, times, skipped, first_us)
 
@@ -283,7 +285,11 @@ class TimeReader:
         }
         before_us, after_us = self._zone.offsets(first_us - 1)
         is_alone = len(near & skipped.keys()) == 1
-        if is_alone and before_us == after_us and any(0 < first_us - it < HOUR_US for it in near):
+        if (
+            is_alone
+            and before_us == after_us
+            and any(0 < first_us - change_us < HOUR_US for change_us in near)
+        ):
             # The last interval of winter ends at the very moment of the change.
             for index in [fault for fault in times.faults if clocks_us[fault] == first_us]:
                 times.times_us[index] = first_us - before_us
@@ -291,10 +297,11 @@ class TimeReader:
         elif not is_alone or min(near) < first_us < max(near):
             offsets = list(map(offset_name, self._zone.offsets(first_us)))
             local = self._parts.option(self._columns[0], "local")
+            local_options = " ".join(f"--time {argument(option)}" for option in local)
             self._doubts.add(
                 f"the readings go on through the hour that {self._zone.name} skips, so this clock"
                 f" does not change in spring: use --zone {offsets[0]} if it keeps standard time, or"
-                f" add {' '.join(f'--time {argument(it)}' for it in local)} if it does change",
+                f" add {local_options} if it does change",
                 "zone time",
                 topic="--zone",
                 line=block.lines[skipped[first_us]],
@@ -387,7 +394,9 @@ class TimeReader:
 
     def _time_on_odd_day(self, day: str, clock: str, minute: int, hours: int) -> Time:
         start_us = self._spelled_time(day).clock_us
-        before_us, after_us = (self._zone.offsets(it)[0] for it in (start_us, start_us + DAY_US))
+        before_us, after_us = (
+            self._zone.offsets(clock_us)[0] for clock_us in (start_us, start_us + DAY_US)
+        )
         if DAY_US + before_us - after_us == hours * HOUR_US:
             self.has_local_times = True
             return Time(start_us + minute * 60 * SECOND_US, before_us)
@@ -401,12 +410,16 @@ class TimeReader:
         self._doubts.add(
             f"the time {quoted(text)} is a bare number, which may be a date, or count days or"
             " milliseconds instead of seconds: add --time-format with s, ms, us, ns, excel or a"
-            " pattern" + "".join(f", probably --time-format {it}" for it in list(likely)[:1]),
+            " pattern"
+            + "".join(
+                f", probably --time-format {time_format}" for time_format in list(likely)[:1]
+            ),
             "time_format",
             topic="--time-format",
             line=line,
             answers=[
-                FileAnswer(f"it is {time}", {"time_format": it}) for it, time in likely.items()
+                FileAnswer(f"it is {time}", {"time_format": time_format})
+                for time_format, time in likely.items()
             ]
             or [FileAnswer("its unit or pattern", {"time_format": "PATTERN"}, "PATTERN")],
         )
@@ -442,7 +455,9 @@ class TimeReader:
                     else block
                 )
                 changing = self._place(local, {}).values()
-                repeated = {it for it in changing if sub(*self._zone.offsets(it)) > 0}
+                repeated = {
+                    clock_us for clock_us in changing if sub(*self._zone.offsets(clock_us)) > 0
+                }
                 clocks_us = [local[text] for text in texts if text in local]
                 hours.add(self._keys_of(rows), rows.lines, clocks_us, repeated)
                 firsts += self._ending_earlier(rows, clocks_us, repeated) if repeated else ()
@@ -470,7 +485,7 @@ class TimeReader:
         option = self._parts.option(self._columns[-1], "paired")[self._table.has_added_column :]
         text = (
             "times that come in pairs in the hour that autumn repeats; if each pair is in the order"
-            f" of time, add {' '.join(f'--time {argument(it)}' for it in option)}"
+            f" of time, add {' '.join(f'--time {argument(value)}' for value in option)}"
         )
         return Finding("", text, Weight.STOP, options="time", time="\n".join(option))
 
@@ -478,7 +493,7 @@ class TimeReader:
         self, rows: Block, clocks_us: Sequence[int], repeated: set[int]
     ) -> Iterable[Hashable]:
         """Yields the rows of an interval such as 02:45 to 02:00, which starts in summer time."""
-        ends = [i for i, it in enumerate(self._table.header) if END_WORDS.search(words(it))]
+        ends = [i for i, header in enumerate(self._table.header) if END_WORDS.search(words(header))]
         for index, (key, clock_us) in enumerate(zip(self._keys_of(rows), clocks_us, strict=True)):
             for column in ends if clock_us in repeated else ():
                 cell = written(rows.columns[column][index])

@@ -27,10 +27,10 @@ def take_times(
         finder.ask_for_times(doubts, advice)
         return []
     if len(choices) > 1:
-        indexes = dict.fromkeys(it for choice in choices for it in choice)
-        fullest = sorted(choices, key=lambda it: -len(columns.cells(it[0])))[:_ANSWERS_MAX]
+        indexes = dict.fromkeys(column for choice in choices for column in choice)
+        fullest = sorted(choices, key=lambda choice: -len(columns.cells(choice[0])))[:_ANSWERS_MAX]
         side = side_of_values(table, columns, choices, columns.free)
-        answers = [_answer(table, columns, it, choices, side) for it in fullest]
+        answers = [_answer(table, columns, choice, choices, side) for choice in fullest]
         if side and can_stack(table, columns, choices):
             answers.append(own_answer(table, choices, side))
         doubts.add(
@@ -51,8 +51,8 @@ def take_times(
             f" {table.labels(spare)}"
         )
         columns.ignored += spare
-    for each in (*times, *spare):
-        columns.free.pop(each, None)
+    for index in (*times, *spare):
+        columns.free.pop(index, None)
     return times
 
 
@@ -86,12 +86,13 @@ def _answer(
         lasts[1:]
         and is_alike
         and side != "before"
-        and all(it + 1 in columns.free and it + 1 not in lasts for it in lasts)
+        and all(index + 1 in columns.free and index + 1 not in lasts for index in lasts)
     ):
         end = min(
-            (it for choice in choices for it in choice if it > times[-1]), default=len(table.header)
+            (index for choice in choices for index in choice if index > times[-1]),
+            default=len(table.header),
         )
-        if values := [it for it in columns.free if times[-1] < it < end]:
+        if values := [index for index in columns.free if times[-1] < index < end]:
             label = f"only {table.labels(values)}, at the times in column {times[-1] + 1}"
             options["column"] = list(map(table.reference, values))
     elif _stand_apart(columns, choices):

@@ -97,7 +97,9 @@ def is_clock(text: str) -> bool:
 
 def lacks_seconds(times: Sequence[str]) -> bool:
     """Returns whether some dates all have a time of day that ends with the minute."""
-    return nearly_all(lambda it: looks_like_time(it) and clock_in(it)[:6].count(":") == 1, times)
+    return nearly_all(
+        lambda cell: looks_like_time(cell) and clock_in(cell)[:6].count(":") == 1, times
+    )
 
 
 class TimeFinder:
@@ -115,15 +117,27 @@ class TimeFinder:
         self._mapping = mapping
         self._free = free = list(columns.free)
         self._parts = parts_named(table, free)
-        self._parts |= {it: "" for it in free if self._parts[it] and self._holds_values(it)}
-        self._named = [it for it in free if TIME_HEADER.fullmatch(folded(table.header[it]))]
-        self._timely = [it for it in free if it in self._named or names_time(table.header[it])]
+        self._parts |= {
+            index: "" for index in free if self._parts[index] and self._holds_values(index)
+        }
+        self._named = [
+            index for index in free if TIME_HEADER.fullmatch(folded(table.header[index]))
+        ]
+        self._timely = [
+            index for index in free if index in self._named or names_time(table.header[index])
+        ]
         dates = columns.mostly(looks_like_time, free)
         self.clocks = columns.mostly(is_clock, free)
         if set(dates) <= set(self.clocks):  # times of 1 January 1970
             self.clocks = [clock for clock in self.clocks if clock not in dates]
-        hourly = [it for it in free if it in self._timely or self._says(_HOUR_WORDS, it)]
-        hourly = [it for it in hourly if it not in dates[:1] and not self._says(DATE_WORDS, it)]
+        hourly = [
+            index for index in free if index in self._timely or self._says(_HOUR_WORDS, index)
+        ]
+        hourly = [
+            index
+            for index in hourly
+            if index not in dates[:1] and not self._says(DATE_WORDS, index)
+        ]
         self.clocks += columns.mostly(rare_clock, hourly)
         self._dates = [date for date in dates if date not in self.clocks]
         self._formats: dict[int, str] = {}
@@ -144,8 +158,10 @@ class TimeFinder:
         if not dates and (parts := self._calendar() or self._part("year")):
             return parts
         dates = dates or self._numbered_dates(self._free)
-        dates = dates or [it for it in self._timely if self._mapping.time_format]
-        return sorted(dates, key=lambda it: (not self.is_day([it]), it not in self._named))[:1]
+        dates = dates or [index for index in self._timely if self._mapping.time_format]
+        return sorted(
+            dates, key=lambda index: (not self.is_day([index]), index not in self._named)
+        )[:1]
 
     def has_clock(self, date: list[int]) -> bool:
         """Returns whether a column gives the rows of one date different times."""
@@ -174,16 +190,16 @@ class TimeFinder:
         labels = self._table.labels(self._free)
         if parts := self._unnamed_parts():
             option = [
-                f"{self._table.reference(it)}={part}".removesuffix("=")
-                for it, part in parts.items()
+                f"{self._table.reference(index)}={part}".removesuffix("=")
+                for index, part in parts.items()
             ]
             doubts.add(
                 f"the columns {self._table.labels(parts)} may be the parts of a time: if so, add"
-                f" {' '.join(f'--time {argument(it)}' for it in option)}{advice}",
+                f" {' '.join(f'--time {argument(value)}' for value in option)}{advice}",
                 "time id",
                 answers=[
                     FileAnswer(
-                        f"they are {', '.join(it or 'clock' for it in parts.values())}",
+                        f"they are {', '.join(part or 'clock' for part in parts.values())}",
                         {"time": option},
                     )
                 ],
@@ -207,7 +223,9 @@ class TimeFinder:
         """Returns an answer for each of the first columns whose cells could name twins."""
         if not advice or self._mapping.given().keys() & {"twin", "twin_column", "tags", "zone"}:
             return []
-        cells = {self._table.reference(it): self._columns.cells(it) for it in [*self._free][:4]}
+        cells = {
+            self._table.reference(index): self._columns.cells(index) for index in [*self._free][:4]
+        }
         return [
             FileAnswer(f"each row is a twin, whose name is in the column {name}", {"id": name})
             for name, texts in cells.items()
@@ -233,8 +251,10 @@ class TimeFinder:
 
     def _other_offsets(self, times: list[int]) -> list[int]:
         """Returns a column of hours from UTC that --zone lacks. It may be only the site's."""
-        zones = [it for it in self._free if self._parts[it] == "zone" and it not in times]
-        zones = [it for it in zones if self._says(_OFFSET_WORDS, it)]
+        zones = [
+            index for index in self._free if self._parts[index] == "zone" and index not in times
+        ]
+        zones = [index for index in zones if self._says(_OFFSET_WORDS, index)]
         zones = self._columns.mostly(OFFSET_HOURS.fullmatch, zones)[:1]
         if (
             not zones
@@ -261,13 +281,13 @@ class TimeFinder:
         ):
             finer = [date for date in self._numbered_dates(self._timely) if not self.is_day([date])]
             if finer and self._seldom_repeats(dates[0]):
-                return [[it] for it in (*dates, *finer)]
+                return [[index] for index in (*dates, *finer)]
             dates = finer or dates
         if not dates and not self._calendar():
             dates = self._numbered_dates(self._free[:1])
         named = [date for date in dates if date in self._named]
         full = [date for date in dates if not self.is_day([date])]
-        days = [it for it in named or dates if it not in full]
+        days = [index for index in named or dates if index not in full]
         if len(named) == 1 and (not days or self._clocks_for(named) or not self._repeats(named)):
             dates = named
         elif full and days and all(self._are_close(day, full[0], 1) for day in days):
@@ -277,17 +297,21 @@ class TimeFinder:
             dates = named or dates
         choices = [
             choice
-            for it in self._preferred(dates)
-            for choice in (self._with_clocks([it]) if self.is_day([it]) else [[it]])
+            for index in self._preferred(dates)
+            for choice in (self._with_clocks([index]) if self.is_day([index]) else [[index]])
         ]
         # Of several dates, each goes with the time of day beside it.
-        pairs = [it for it in choices if it[1:2] == [it[0] + 1]]
-        return self._in_utc(pairs) if len(pairs) == len({it[0] for it in choices}) > 1 else choices
+        pairs = [choice for choice in choices if choice[1:2] == [choice[0] + 1]]
+        return (
+            self._in_utc(pairs)
+            if len(pairs) == len({choice[0] for choice in choices}) > 1
+            else choices
+        )
 
     def finer_count(self, times: list[int]) -> list[int]:
         """Returns a count since 1970 that tells the rows of one minute apart in a wide table."""
         is_long = self._mapping.given().keys() & _OPTIONS_OF_LONG_TABLES or any(
-            _KEY_HEADER.fullmatch(folded(it)) for it in self._table.header
+            _KEY_HEADER.fullmatch(folded(header)) for header in self._table.header
         )
         if is_long or times[1:] or times != self._dates or not self._repeats(times):
             return []
@@ -315,7 +339,9 @@ class TimeFinder:
         rows = list(zip(*texts, strict=False))
         for order in ORDERS:
             with suppress(ValueError):
-                times = ([parse_date_and_clock(it, order).clock_us for it in two] for two in rows)
+                times = (
+                    [parse_date_and_clock(text, order).clock_us for text in two] for two in rows
+                )
                 (gap_us,) = {a - b for a, b in times}
                 if abs(gap_us) < DAY_US and not gap_us % (HOUR_US // 4):
                     self.spare.update(*pairs)
@@ -337,33 +363,37 @@ class TimeFinder:
             return rivals
         left = rivals
         reasons = []
-        ends = [it for it in left if self._says(END_WORDS, it) and not self._says(START_WORDS, it)]
+        ends = [
+            index
+            for index in left
+            if self._says(END_WORDS, index) and not self._says(START_WORDS, index)
+        ]
         if 0 < len(ends) < len(left):
-            left = [it for it in left if it not in ends]
+            left = [index for index in left if index not in ends]
             reasons.append("the start of each interval")
-        exact = [it for it in left if self._is_exact(it)]
-        is_same = all(self._are_close(left[0], it, HOUR_US // 4) for it in left[1:])
+        exact = [index for index in left if self._is_exact(index)]
+        is_same = all(self._are_close(left[0], index, HOUR_US // 4) for index in left[1:])
         if is_same and 0 < len(exact) < len(left):
             left = exact
             reasons.append("which states its zone")
-        others = [it for it in left if not self._says(_LOCAL_WORDS, it)]
+        others = [index for index in left if not self._says(_LOCAL_WORDS, index)]
         if is_same and 0 < len(others) < len(left):
             if exact:  # some programs write a Z after the local time too
                 left = others
                 reasons.append("which is not the local one")
             else:  # --zone may be meant for either
-                is_same = len({self._columns.cells(it)[0] for it in left}) == 1
+                is_same = len({self._columns.cells(index)[0] for index in left}) == 1
         # Times with values between them may belong to different tables.
         are_adjacent = len(left) > 1 and all(b - a == 1 for a, b in pairwise(left))
         if (
             are_adjacent
-            and (is_same or all(keep_pace(self._columns, left[0], it) for it in left[1:]))
+            and (is_same or all(keep_pace(self._columns, left[0], index) for index in left[1:]))
             and stay_together(self._table, left)
         ):
             left = left[:1]
             reasons.append(f"the first of the columns that {'' if is_same else 'nearly '}agree")
         if len(left) > 1:
-            starts = [it for it in left if self._says(START_WORDS, it)]
+            starts = [index for index in left if self._says(START_WORDS, index)]
             are_last = left[1:] == self._free[1 - len(left) :] and left[1] - 1 not in ends
             if not (are_last and starts == left[:1] and ends == [left[0] + 1]):
                 return rivals
@@ -397,8 +427,8 @@ class TimeFinder:
 
     def _part(self, part: str) -> list[int]:
         """Returns the first column whose header names a part, if its cells fit."""
-        named = (it for it in self._free if self._parts[it] == part)
-        return [it for it in named if self._fits(it, part)][:1]
+        named = (index for index in self._free if self._parts[index] == part)
+        return [index for index in named if self._fits(index, part)][:1]
 
     def _fits(self, index: int, part: str) -> bool:
         def fits(cell: str) -> bool:
@@ -444,12 +474,16 @@ class TimeFinder:
                 numbers = [float(cell.replace(",", ".")) for cell in cells]
                 times = times if numbers == sorted(numbers) else []  # else they are values
         if not times and not self._unnamed_parts():
-            elapsed = [it for it in self._free[:1] if self._says(ELAPSED_WORDS, it)]
+            elapsed = [index for index in self._free[:1] if self._says(ELAPSED_WORDS, index)]
             filled = [*islice(filter(self._columns.cells, self._free), 1)]
             if filled and filled == self._part("hour") and self._counts_up(filled[0]):
                 return [filled]
-            months = [it for it in self._free[:1] if self._parts[it] in ("month", "day", "period")]
-            months = self._columns.mostly(lambda it: not it.isdigit(), months)
+            months = [
+                index
+                for index in self._free[:1]
+                if self._parts[index] in ("month", "day", "period")
+            ]
+            months = self._columns.mostly(lambda cell: not cell.isdigit(), months)
             times = self._columns.mostly(
                 re.compile(r"\d").search, elapsed or self._timely or months
             )
@@ -472,7 +506,9 @@ class TimeFinder:
         if len(clocks) > 1 and self.spare.intersection(self._dates) and date[-1] + 1 in clocks:
             self.spare.update(clocks)  # each date has its own
             clocks = [date[-1] + 1]
-        elif len({is_utc(self._table.header[it]) for it in clocks}) <= 1:  # else: whose date is it?
+        elif (
+            len({is_utc(self._table.header[index]) for index in clocks}) <= 1
+        ):  # else: whose date is it?
             clocks = self._preferred(clocks)
         if not clocks and self._counts_through_day(date):
             return [[*date, date[-1] + 1], date]
@@ -504,15 +540,25 @@ class TimeFinder:
 
     def _within_hour(self) -> list[int]:
         """Returns the column that may number the intervals of each hour."""
-        cells = {it: {*self._columns.cells(it)} for it in self._free if self._parts[it] == "period"}
+        cells = {
+            index: {*self._columns.cells(index)}
+            for index in self._free
+            if self._parts[index] == "period"
+        }
         lengths = ({"5"}, {"10"})
-        return [i for i, it in cells.items() if it and it <= WITHIN_HOUR and it not in lengths][:1]
+        return [
+            i
+            for i, texts in cells.items()
+            if texts and texts <= WITHIN_HOUR and texts not in lengths
+        ][:1]
 
     def _clocks_for(self, date: list[int]) -> list[int]:
         clocks = [clock for clock in self.clocks if clock not in date]
         if named := [clock for clock in clocks if clock in self._named]:
             return named
-        others = [it for it in self._free if it not in (*date, *self._dates, *self._formats)]
+        others = [
+            index for index in self._free if index not in (*date, *self._dates, *self._formats)
+        ]
         repeats = self._repeats(date)
         hours = [other for other in others if self._parts[other] == "hour"]
         # Beside one row for each day, "HR" is rather a humidity or a heart rate.
@@ -536,7 +582,7 @@ class TimeFinder:
             for other in others
             if other in self._named and folded(self._table.header[other]) != "t"
         ]
-        named = [it for it in named if self._columns.cells(it)]
+        named = [index for index in named if self._columns.cells(index)]
         if (
             hours
             and periods
@@ -588,22 +634,24 @@ class TimeFinder:
                 more += self._part("second")
             if self._repeats(times + more):
                 fine = self._part("millisecond")
-                more += [it for it in fine if len(set(self._columns.cells(it))) > 1]
-            half = [it for it in self._free if it == max(times + more) + 1]
+                more += [index for index in fine if len(set(self._columns.cells(index))) > 1]
+            half = [index for index in self._free if index == max(times + more) + 1]
             more += self._columns.mostly(re.compile(r"(?i)[ap]\.?m\.?").fullmatch, half)
         elif last in self._dates and last + 1 in self._free[:-1] and self._is_fraction(last + 1):
             return [last + 1]
         if self._columns.cells(last) and not self._is_exact(last) and (times[1:] or self._dates):
-            zones = {it for it in self._free if self._parts[it] == "zone"} - self._columns.typed()
+            zones = {
+                index for index in self._free if self._parts[index] == "zone"
+            } - self._columns.typed()
             more += self._columns.mostly(self._is_zone, sorted(zones))[:1]
-        return [it for it in more if it not in times]
+        return [index for index in more if index not in times]
 
     def _is_fraction(self, index: int) -> bool:
         """Returns whether a column has the parts of a second for the time before it."""
         digits = fraction_digits(self._table.header[index])
         cells = self._columns.cells(index)
         return (
-            nearly_all(lambda it: it.isdecimal() and len(it) <= digits, cells)
+            nearly_all(lambda cell: cell.isdecimal() and len(cell) <= digits, cells)
             and not self._holds_values(index)
             and (self._says(DATE_WORDS, index) or self._rises([index - 1], index))
         )
@@ -618,15 +666,15 @@ class TimeFinder:
         years = self._columns.mostly(YEAR.fullmatch, self._free[:4])
         if not years:
             return {}
-        following = [it for it in self._free if it > years[0]][:-1]
+        following = [index for index in self._free if index > years[0]][:-1]
 
         def fitting(*parts: str) -> dict[int, str]:
             pairs = dict(zip(following, parts, strict=False))
-            is_fit = len(pairs) == len(parts) and all(self._fits(*it) for it in pairs.items())
+            is_fit = len(pairs) == len(parts) and all(self._fits(*pair) for pair in pairs.items())
             return pairs if is_fit else {}
 
         date = fitting("doy", "month", "day")
-        steps = {len(set(self._columns.cells(it))) for it in list(date)[::2]}
+        steps = {len(set(self._columns.cells(index))) for index in list(date)[::2]}
         date = date if len(steps) == 1 else fitting("month", "day")
         date = date or fitting("month")
         if following and self._parts[following[0]] == "day":

@@ -124,10 +124,12 @@ def _counted_format(header: str, numbers: list[str], length: int) -> str | None:
         return None
     if form == "excel":  # under "Time", these may be the seconds of a day
         is_date = DATE_WORDS.search(words(header)) or "excel" in words(header)
-        fits = is_date and nearly_all(lambda it: int(number_in(it)) in _SPREADSHEET_DAYS, numbers)
+        fits = is_date and nearly_all(
+            lambda cell: int(number_in(cell)) in _SPREADSHEET_DAYS, numbers
+        )
         return form if fits else None
     scale = UNITS_NS["s"] // UNITS_NS[form]
-    fits = nearly_all(lambda it: int(number_in(it)) // scale in _EPOCH_SECONDS, numbers)
+    fits = nearly_all(lambda cell: int(number_in(cell)) // scale in _EPOCH_SECONDS, numbers)
     return form if fits and unit in (None, form) else None
 
 
@@ -169,8 +171,12 @@ def clock_meanings(header: str, numbers: Collection[str]) -> list[str]:
     is_dense = 2 * len(values) > most
     minutes = INTERVAL_MINUTES.get(int(most)) if is_dense and min(values) == 1 else None
     if part == "period" or (minutes and most > 25):  # noqa: PLR2004
-        fitting = [it for it in (30, 15, 60, 10, 5) if most * it <= DAY_MINUTES + 60]
-        return [f"{minutes}min"] if minutes else [*(f"{it}min" for it in fitting), "hhmm", "hour"]
+        fitting = [minutes for minutes in (30, 15, 60, 10, 5) if most * minutes <= DAY_MINUTES + 60]
+        return (
+            [f"{minutes}min"]
+            if minutes
+            else [*(f"{minutes}min" for minutes in fitting), "hhmm", "hour"]
+        )
     return _whole_meanings(values, digits, is_hour="hour" in (part, unit))
 
 

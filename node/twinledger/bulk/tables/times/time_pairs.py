@@ -72,4 +72,6 @@ def _readings(pairs: Sequence[tuple[str, str]]) -> Iterator[list[list[int]]]:
     """Yields the times of some pairs of cells, for each order that reads their dates."""
     for order in ORDERS if pairs else ():
         with suppress(ValueError):
-            yield [[parse_date_and_clock(it[:200], order).clock_us for it in two] for two in pairs]
+            yield [
+                [parse_date_and_clock(text[:200], order).clock_us for text in two] for two in pairs
+            ]

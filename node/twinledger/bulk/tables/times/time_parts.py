@@ -52,7 +52,7 @@ RANGE_END: Final = lazy_pattern(
 NO_DATE: Final = lazy_pattern(r"^(1899-12-3[01]|1900-01-01|1970-01-01)[T ]")
 """What a program adds to a time of day that has no date."""
 OFFSET_HOURS: Final = lazy_pattern(r"[-+]?(0?[0-9]|1[0-4])(\.(0|5|75)0*)?")
-WITHIN_HOUR: Final = frozenset(f"{it:0{width}}" for it in range(1, 13) for width in (1, 2))
+WITHIN_HOUR: Final = frozenset(f"{month:0{width}}" for month in range(1, 13) for width in (1, 2))
 """The numbers that the intervals of an hour may have."""
 
 _CLOCK_NUMBERS: Final = {
@@ -64,7 +64,10 @@ _CLOCK_NUMBERS: Final = {
     "hhmmss": "clock times (13000 is 01:30:00)",
     "hh.mm": "clock times (1.30 is 01:30)",
     "fraction": "fractions of a day",
-} | {f"{it}min": f"periods of {it} minutes (1 starts at 00:00)" for it in (5, 10, 15, 30, 60)}
+} | {
+    f"{minutes}min": f"periods of {minutes} minutes (1 starts at 00:00)"
+    for minutes in (5, 10, 15, 30, 60)
+}
 _RARE_CLOCKS: Final = [
     (lazy_pattern(f"(?i){pattern}"), usual)
     for pattern, usual in (
@@ -121,7 +124,9 @@ def clock_of(cell: str) -> Time | None:
 
 def rare_clock(cell: str) -> str:
     """Returns the usual form of a time of day such as 18.00.00 or 6 PM; empty for other cells."""
-    return next((it.expand(to) for form, to in _RARE_CLOCKS if (it := form.fullmatch(cell))), "")
+    return next(
+        (match.expand(to) for form, to in _RARE_CLOCKS if (match := form.fullmatch(cell))), ""
+    )
 
 
 def on_odd_day(clock: str, minute: int, hours: int) -> str:
@@ -152,9 +157,11 @@ class TimeParts:
         self._doubts = doubts
         self.format = mapping.time_format
         self.remarks = list[str]()
-        options = (time_option(table, each) for each in mapping.time)
+        options = (time_option(table, option) for option in mapping.time)
         self._meanings = {
-            table.index(it, "--time"): meaning.split(",") for it, meaning in options if meaning
+            table.index(reference, "--time"): meaning.split(",")
+            for reference, meaning in options
+            if meaning
         }
         self.date_columns = list(columns[:1])
         self.clock_columns = list(columns[1:])
@@ -197,12 +204,12 @@ class TimeParts:
 
     def _option(self, changed: dict[int, list[str]]) -> list[str]:
         meanings = self._meanings | changed
-        endings = {it: f"={','.join(each)}" for it, each in meanings.items()}
+        endings = {index: f"={','.join(marks)}" for index, marks in meanings.items()}
         return [self._table.reference(column) + endings.get(column, "") for column in self._columns]
 
     def is_marked(self, meaning: str) -> bool:
         """Returns whether --time gives a column this meaning."""
-        return any(meaning in each for each in self._meanings.values())
+        return any(meaning in marks for marks in self._meanings.values())
 
     def texts(self, block: Block) -> Sequence[str]:
         """Returns the time of each row."""
@@ -244,15 +251,15 @@ class TimeParts:
     def _examine_dates(self, cells: dict[int, list[str]]) -> None:
         named = parts_named(self._table, self._columns)
         given = {
-            it: meaning
-            for it, marks in self._meanings.items()
+            index: meaning
+            for index, marks in self._meanings.items()
             for meaning in marks
             if meaning in _PARTS
         }
-        parts = {it: part for it, part in (named | given).items() if part in CALENDAR_PARTS}
+        parts = {index: part for index, part in (named | given).items() if part in CALENDAR_PARTS}
         if set(parts.values()) == {"year", "day"}:
-            parts = {it: "doy" if part == "day" else part for it, part in parts.items()}
-        years = [it for it, part in parts.items() if part == "year"]
+            parts = {index: "doy" if part == "day" else part for index, part in parts.items()}
+        years = [index for index, part in parts.items() if part == "year"]
         if years and (len(parts) > 1 or nearly_all(YEAR.fullmatch, cells[years[0]])):
             self._parts, self.date_columns, self.format = parts, list(parts), None
         else:
@@ -300,13 +307,15 @@ class TimeParts:
         pairs: set[tuple[int, int]] = set()
         for block in self._table.blocks():
             cells = set(
-                zip(*(map(written, block.columns[it]) for it in (hour, interval)), strict=True)
+                zip(
+                    *(map(written, block.columns[index]) for index in (hour, interval)), strict=True
+                )
             )
             pairs |= {
                 (int(a), int(b)) for a, b in cells if re.fullmatch(r"\d\d? \d{1,3}", f"{a} {b}")
             }
-        hours = {it for it, _ in pairs}
-        count = max((it for _, it in pairs), default=0)
+        hours = {hour_text for hour_text, _ in pairs}
+        count = max((interval_text for _, interval_text in pairs), default=0)
         if str(count) not in WITHIN_HOUR:  # they are numbered through the day
             self.clock_columns.remove(hour)
             return
@@ -314,7 +323,7 @@ class TimeParts:
             words(self._table.header[hour])
         )
         firsts = ["hour"] if 0 in hours else ["60min"] if is_end else ["60min", "hour"]
-        lengths = [it for it in (15, 5, 30, 10) if it * count <= 60]  # noqa: PLR2004
+        lengths = [minutes for minutes in (15, 5, 30, 10) if minutes * count <= 60]  # noqa: PLR2004
         if len(pairs) > len(hours) > 1 and 60 / count in lengths:
             lengths = [60 // count]
         choices = [{hour: a, interval: f"{b}min"} for b in lengths for a in firsts]
@@ -373,15 +382,19 @@ class TimeParts:
                 break
         meanings = clock_meanings(heading_of(self._table, index), numbers)
         if len(meanings) > 1:
-            likeliest = " ".join(f"--time {argument(it)}" for it in self.option(index, meanings[0]))
+            likeliest = " ".join(
+                f"--time {argument(value)}" for value in self.option(index, meanings[0])
+            )
             self._doubts.add(
                 f"the numbers in the column {self._table.label(index)} may give the time of day in"
                 f" several ways: add {likeliest}, or else ={' or ='.join(meanings[1:])}",
                 "time",
                 topic="--time-format",
                 answers=[
-                    FileAnswer(f"they are {_CLOCK_NUMBERS[it]}", {"time": self.option(index, it)})
-                    for it in meanings
+                    FileAnswer(
+                        f"they are {_CLOCK_NUMBERS[meaning]}", {"time": self.option(index, meaning)}
+                    )
+                    for meaning in meanings
                 ],
             )
         return meanings[0]
@@ -398,7 +411,7 @@ class TimeParts:
                     if day in days or len(days) < _DISTINCT_MAX:
                         days[day] |= 1 << int(text)
         self._odd_days = {
-            day: [it for it in range(bits.bit_length()) if bits >> it & 1]
+            day: [bit for bit in range(bits.bit_length()) if bits >> bit & 1]
             for day, bits in days.items()
             if abs(bits.bit_count() * step - DAY_MINUTES) == 60  # noqa: PLR2004
         }
@@ -441,7 +454,7 @@ class TimeParts:
         parts = [self._parts.get(column, "") for column in self.clock_columns]
         texts = [NO_DATE.sub("", cell) for cell, part in zip(cells, parts, strict=True) if not part]
         try:
-            addends = [seconds_of(*each) for each in zip(cells, parts, strict=True) if each[1]]
+            addends = [seconds_of(*pair) for pair in zip(cells, parts, strict=True) if pair[1]]
         except ValueError, ArithmeticError:
             return f"{' '.join(cells)}?"
         seconds = sum(addends, Decimal(0))

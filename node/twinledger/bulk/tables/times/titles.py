@@ -16,7 +16,7 @@ _CHARACTERS_MAX: Final = 300
 
 def certain_days(titles: Sequence[str]) -> set[int]:
     """Returns the midnight of each date that can be read in only one way."""
-    dates = (it for title in titles for it in dates_within(title[:_CHARACTERS_MAX]))
+    dates = (date for title in titles for date in dates_within(title[:_CHARACTERS_MAX]))
     readings = (_days(date, ("dmy", "mdy", "ymd")) for date in dates)
     return {reading[0] for reading in readings if len(reading) == 1}
 
@@ -39,7 +39,9 @@ def start_answers(
         for day_us in _days(date, [order] if order else ("dmy", "mdy"))
         if clock
     ]
-    stated = [FileAnswer(f"it starts at {it}, as a title says", {"start": it}) for it in times]
+    stated = [
+        FileAnswer(f"it starts at {start}, as a title says", {"start": start}) for start in times
+    ]
     return [*stated, FileAnswer(what, {"start": "TIME"}, "TIME")]
 
 

@@ -45,8 +45,8 @@ class Zone:
 
     def seasons(self, clock_us: int) -> list[int]:
         """Returns the offsets of standard time and, if there is one, of summer time in a year."""
-        clocks_us = (clock_us + it * 90 * DAY_US for it in range(-2, 2))
-        return sorted({self.offsets(it)[0] for it in clocks_us if it in CALENDAR_US})
+        clocks_us = (clock_us + quarter * 90 * DAY_US for quarter in range(-2, 2))
+        return sorted({self.offsets(time_us)[0] for time_us in clocks_us if time_us in CALENDAR_US})
 
     def abbreviation(self, clock_us: int) -> str:
         """Returns what the zone is called at a wall time, such as CEST."""
@@ -103,12 +103,12 @@ class RepeatedHours:
         """Takes the next rows. `keys` name their series, and `repeated` are the doubtful times."""
         if not repeated and not self._open:
             self._last_us.update(zip(keys, clocks_us, strict=True))
-            self._last_us.update((None, each) for each in clocks_us[-1:])
+            self._last_us.update((None, last_us) for last_us in clocks_us[-1:])
             return
         for key, line, clock_us in zip(keys, lines, clocks_us, strict=True):
             self._count += clock_us in repeated
-            for each in (key, None):
-                self._add_row(each, (line, key), clock_us, clock_us in repeated)
+            for group_key in (key, None):
+                self._add_row(group_key, (line, key), clock_us, clock_us in repeated)
         if self._count > _REPEATED_ROWS_MAX:
             detail = f"{self._name} has more than {_REPEATED_ROWS_MAX:,} rows in repeated hours"
             raise LedgerError(Code.FILE_TOO_LARGE, detail)

@@ -79,7 +79,7 @@ class _Tables:
             self._row = self._row + 1
             self._column = 0
         elif tag in ("td", "th") and self.depth > 0:
-            self._add_cell({key: int(it) for key, it in _SPAN.findall(attributes)}, text)
+            self._add_cell({key: int(span) for key, span in _SPAN.findall(attributes)}, text)
 
     def _add_cell(self, spans: dict[str, int], text: str) -> None:
         while (above := self._spans.get(self._column)) and above[0] >= self._row:

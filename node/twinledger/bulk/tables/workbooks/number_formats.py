@@ -47,8 +47,10 @@ def code_text(digits: str, number_format: str) -> str:
     parts = [part.removeprefix("\\") if part[0] != '"' else part[1:-1] for part in parts]
     digits = digits.zfill(len(zeros))
     surplus = len(digits) - len(zeros)
-    for index, each in zip(zeros, (digits[: surplus + 1], *digits[surplus + 1 :]), strict=True):
-        parts[index] = each
+    for index, digit_text in zip(
+        zeros, (digits[: surplus + 1], *digits[surplus + 1 :]), strict=True
+    ):
+        parts[index] = digit_text
     return "".join(parts)
 
 

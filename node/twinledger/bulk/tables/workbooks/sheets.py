@@ -82,7 +82,7 @@ class Workbook:
         self._name = name
         self._xlsx = XlsxCells(path, name)
         self.sheets = _sheets_of(path, name, encoding)
-        self.filled = [each for each, part in self.sheets.items() if part.cells]
+        self.filled = [name for name, part in self.sheets.items() if part.cells]
 
     def table(self, sheet: str, mapping: TableMapping | None = None) -> Table:
         """Opens a sheet. Without options, its first row is its header."""
@@ -104,7 +104,7 @@ class Workbook:
             raise LedgerError(Code.FILE_UNREADABLE, f"{self._name} is empty")
         if len(candidates) == 1:
             return candidates[0]
-        likely = sorted(candidates, key=lambda it: -self.sheets[it].cells)[:_ANSWERS_MAX]
+        likely = sorted(candidates, key=lambda name: -self.sheets[name].cells)[:_ANSWERS_MAX]
         every = FileAnswer("all sheets with data", {"sheet": ALL_SHEETS}, is_safe=True)
         advice = "--sheet '*' for all with data, or " * offers_all + "--sheet NAME"
         doubts = Doubts(self._name)
@@ -113,15 +113,19 @@ class Workbook:
             "sheet",
             answers=[every] * offers_all
             + [
-                FileAnswer(f"only {quoted(it)}, with {self.sheets[it].rows:,} rows", {"sheet": it})
-                for it in likely
+                FileAnswer(
+                    f"only {quoted(name)}, with {self.sheets[name].rows:,} rows", {"sheet": name}
+                )
+                for name in likely
             ],
         )
         raise doubts.error()
 
     def with_data(self, mapping: TableMapping) -> list[str]:
         """Returns the sheets that hold data, and do not merely describe it."""
-        sheets = [it for it in self.filled if holds_data((r for _, r in self.rows(it)), mapping)]
+        sheets = [
+            name for name in self.filled if holds_data((r for _, r in self.rows(name)), mapping)
+        ]
         most = max(
             (self.sheets[sheet].rows for sheet in sheets if not is_side_sheet(sheet)), default=0
         )
@@ -132,7 +136,7 @@ class Workbook:
     def possible_registers(self, mapping: TableMapping) -> list[str]:
         """Returns the sheets that may prove to hold data once --id is given."""
         is_open = not (mapping.id or mapping.source_column or mapping.only_for("samples"))
-        return [each for each in self.filled if is_open and not is_side_sheet(each)]
+        return [name for name in self.filled if is_open and not is_side_sheet(name)]
 
     def rows(self, sheet: str, first_line: int = 0) -> Iterator[tuple[int, list[object]]]:
         """Yields what `sheet_rows` does."""
@@ -143,7 +147,7 @@ class Workbook:
             row = ([_plain(cell) for cell in cells] + [""] * part.columns)[: part.columns]
             for column, text in part.texts.get(number, {}).items():
                 row[column] = text
-            if any(each.strip() if isinstance(each, str) else True for each in row):
+            if any(cell.strip() if isinstance(cell, str) else True for cell in row):
                 yield number, row
 
 
@@ -214,7 +218,7 @@ def _table(book: Workbook, sheet: str, name: str, mapping: TableMapping) -> Tabl
     ] * is_alone
     table = headed_table(heading, name, blocks, remarks, [*rows(part.rows - TAIL_ROWS)])
     table.sheet, table.is_encoding_assumed = sheet, part.is_encoding_assumed
-    if is_alone and (others := [each for each in book.filled if each != sheet]):
+    if is_alone and (others := [name for name in book.filled if name != sheet]):
         table.notes.append(f"sheets left out: {listed(map(argument, others))}")
     if any(row >= heading.first_line for row in part.merged):
         table.notes.append("a cell that is merged over several rows counts for each of them")

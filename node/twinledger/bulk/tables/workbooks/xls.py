@@ -74,9 +74,9 @@ def _stream(raw: bytes, name: str) -> bytes:
     if not raw.startswith(COMPOUND_START):
         return raw
     file = CompoundFile(raw)
-    for each in ("workbook", "book"):
-        if each in file.streams:
-            return file.read(each)
+    for stream_name in ("workbook", "book"):
+        if stream_name in file.streams:
+            return file.read(stream_name)
     if "encryptedpackage" in file.streams:
         raise _protected(name)
     what = "a Word document" if "worddocument" in file.streams else "an OLE file without sheets"
@@ -207,7 +207,7 @@ class _Reader:
                 self._add_numbers(row, column, [(style, *struct.unpack_from("<d", content, 6))])
             case _Record.SHORT_NUMBER | _Record.SHORT_NUMBERS:
                 pairs = struct.iter_unpack("<Hi", content[4 : 4 + (len(content) - 4) // 6 * 6])
-                self._add_numbers(row, column, [(it, _widened(bits)) for it, bits in pairs])
+                self._add_numbers(row, column, [(style, _widened(bits)) for style, bits in pairs])
             case _Record.SHARED_TEXT:
                 grids.put(row, column, self._shared[struct.unpack_from("<I", content, 6)[0]])
             case _Record.TEXT | _Record.RICH_TEXT:
@@ -237,7 +237,9 @@ class _Reader:
         if raw.isascii():
             return raw.decode()
         if self._encoding is None:
-            texts = (it[0][8:] for _, kind, it in _records(self._stream) if kind == _Record.TEXT)
+            texts = (
+                parts[0][8:] for _, kind, parts in _records(self._stream) if kind == _Record.TEXT
+            )
             self._encoding = code_page_of([raw, *texts], self._grids.name)
             self.is_encoding_assumed = self._encoding == WESTERN
         return decoded(raw, self._encoding)

@@ -204,7 +204,9 @@ class _Scan:
 
 @lru_cache(maxsize=1024)
 def _column_number(letters: str) -> int:
-    return sum(26**power * (ord(it) - 64) for power, it in enumerate(reversed(letters.upper())))
+    return sum(
+        26**power * (ord(letter) - 64) for power, letter in enumerate(reversed(letters.upper()))
+    )
 
 
 def _base_name(member: str) -> str:
@@ -217,22 +219,24 @@ def scanned_sheets(path: Path, name: str) -> dict[str, Grid]:
     with open_zip(path, name) as package:
         refuse_xml_entities(package, name)
         members = package.infolist()
-        names = [_base_name(each.filename) for each in members]
+        names = [_base_name(member.filename) for member in members]
         if "workbook.xml" not in names or {"workbook.bin", "content.xml"} & set(names):
             detail = f"{name} is a zip file, but no xlsx spreadsheet; save the table as xlsx or CSV"
             raise LedgerError(Code.FILE_UNREADABLE, detail)
         for wanted in ("workbook.xml", "workbook.xml.rels", "sharedstrings.xml", "styles.xml"):
-            for member in (it for it in members if _base_name(it.filename) == wanted):
+            for member in (member for member in members if _base_name(member.filename) == wanted):
                 scan.of(package, member)
         targets = set(scan.targets.values())
-        sheets = [each for each in zip(names, members, strict=True) if each[0] in targets]
+        sheets = [pair for pair in zip(names, members, strict=True) if pair[0] in targets]
         parts: dict[str, Grid] = {}
         for base_name, member in sheets:
             part = scan.of(package, member)
             _check_size(name, part)
             # A chart sheet may have the file name of a worksheet, in another folder.
             parts[base_name] = max(part, parts.get(base_name, part), key=lambda grid: grid.cells)
-    return {it: parts.get(scan.targets.get(key, ""), Grid()) for it, key in scan.sheet_ids.items()}
+    return {
+        name: parts.get(scan.targets.get(key, ""), Grid()) for name, key in scan.sheet_ids.items()
+    }
 
 
 def _check_size(name: str, part: Grid) -> None:
@@ -269,7 +273,7 @@ class XlsxCells:
                 self._loaded[sheet] = book.get_sheet_by_name(sheet, load_merged_cells=False)
             if (cells := self._loaded[sheet]).start is not None:
                 margin: list[object] = [""] * cells.start[1]
-                rows = ([*margin, *each] for each in chain(cells.iter_rows(), repeat(())))
+                rows = ([*margin, *row] for row in chain(cells.iter_rows(), repeat(())))
                 yield from enumerate(islice(rows, count), 1)
 
     @contextmanager

@@ -59,7 +59,9 @@ class _XmlSheets(ABC):
         if self._skipped_depth or element in _BESIDE_CELLS:
             self._skipped_depth += 1
         else:
-            self._start(element, {key.rpartition(":")[2]: it for key, it in attributes.items()})
+            self._start(
+                element, {key.rpartition(":")[2]: value for key, value in attributes.items()}
+            )
 
     def _leave(self, tag: str) -> None:
         self._depth -= 1

@@ -112,7 +112,7 @@ def read_event(body: Any) -> Event:
     time_us = time_of(body, "eventTime")
     if not _OFFSET.fullmatch(offset := typed(body, "eventTimeZoneOffset", str, is_required=True)):
         raise BadEventError("eventTimeZoneOffset is not of the form +01:00", excerpt(offset))
-    content = {key: it for key, it in body.items() if key not in _NOT_OF_THE_EVENT}
+    content = {key: value for key, value in body.items() if key not in _NOT_OF_THE_EVENT}
     text = json_text(body)
     digest = digest_of(_canonical(content | {"eventTime": time_us}, 0))
     words = _word(body, "bizStep"), _action(body, kind), _word(body, "disposition")
@@ -134,7 +134,7 @@ def _things(body: Mapping[str, Any], kind: str) -> tuple[Any, Any, Any, Any]:
         return "", (), (), ()
     parent = twin_of(uri(body, "parentID")) if "parentID" in body else ""
     inputs = [*_objects(body, "inputEPCList")]
-    inputs += (each[0] for each in _classes(body, "inputQuantityList"))
+    inputs += (quantity[0] for quantity in _classes(body, "inputQuantityList"))
     singles, quantities = _LISTS[kind]
     return parent, _objects(body, singles), _classes(body, quantities), (*dict.fromkeys(inputs),)
 
@@ -178,7 +178,7 @@ def typed[Kind](
 def items[Kind](entries: Mapping[str, Any], name: str, kind: type[Kind]) -> list[Kind]:
     """Returns a list whose items have one type."""
     listed: list[Kind] = typed(entries, name, list)
-    if not all(isinstance(each, kind) for each in listed):
+    if not all(isinstance(item, kind) for item in listed):
         raise BadEventError(f"an item of {name} is not {_KINDS[kind]}")
     return listed
 
@@ -243,10 +243,12 @@ def _canonical(value: Any, depth: int) -> str:
     if depth > _DEPTH_MAX:
         raise BadEventError(f"an event is nested over {_DEPTH_MAX} levels deep")
     if isinstance(value, dict):
-        pairs = (f"{json.dumps(key)}:{_canonical(it, depth + 1)}" for key, it in value.items())
+        pairs = (
+            f"{json.dumps(key)}:{_canonical(member, depth + 1)}" for key, member in value.items()
+        )
         return f"{{{','.join(sorted(pairs))}}}"
     if isinstance(value, list):
-        return f"[{','.join(sorted(_canonical(each, depth + 1) for each in value))}]"
+        return f"[{','.join(sorted(_canonical(item, depth + 1) for item in value))}]"
     return json.dumps(int(value) if isinstance(value, float) and value.is_integer() else value)
 
 

@@ -54,12 +54,14 @@ class Fact(NamedTuple):
     @classmethod
     def of(cls, time_us: int, entries: Mapping[str, str]) -> "Fact":
         """Leaves out the empty entries."""
-        return cls(time_us, tuple(sorted(each for each in entries.items() if each[1])))
+        return cls(time_us, tuple(sorted(entry for entry in entries.items() if entry[1])))
 
 
 def is_fact(value: Any) -> TypeGuard[dict[str, str]]:
     """Returns whether a sample, which any writer may have recorded, has the form of a fact."""
-    return isinstance(value, dict) and all(it and isinstance(it, str) for it in value.values())
+    return isinstance(value, dict) and all(
+        text and isinstance(text, str) for text in value.values()
+    )
 
 
 def facts_of(event: Event, *, with_properties: bool) -> Iterator[tuple[str, Fact]]:
@@ -74,7 +76,7 @@ def _properties(event: Event) -> Iterator[tuple[str, Mapping[str, str]]]:
     subjects = dict.fromkeys(filter(None, (event.parent, *event.objects)))
     yield from product(subjects, groups)
     # The parts of a lot have different locations and dispositions, and the same master data.
-    ilmd = [{key: it for key, it in group.items() if key not in _STATED} for group in groups]
+    ilmd = [{key: value for key, value in group.items() if key not in _STATED} for group in groups]
     yield from product(dict.fromkeys(kind[0] for kind in event.classes), filter(None, ilmd))
 
 
@@ -83,7 +85,9 @@ def property_groups(event: Event) -> tuple[list[dict[str, str]], int]:
     location = key_name(event.location("bizLocation"))
     entries = [*zip(_STATED, (event.step, event.disposition, location), strict=True)]
     ilmd = event.body.get("ilmd", {})
-    entries += ((_ilmd_path(key), json_text(it)) for key, it in ilmd.items() if it is not None)
+    entries += (
+        (_ilmd_path(key), json_text(value)) for key, value in ilmd.items() if value is not None
+    )
     groups = list[dict[str, str]]()
     room = 0
     unfit_count = 0
@@ -194,7 +198,12 @@ def targets_of(facts: Iterable[Fact]) -> set[tuple[str, str]]:
         elif target:
             earlier = of_name[target].get(unit, 0) if action == "ADD" else 0
             of_name[target][unit] = earlier + quantity
-    return {(name, it) for name, own in held.items() for it in own if any(own[it].values())}
+    return {
+        (name, twin_id)
+        for name, own in held.items()
+        for twin_id in own
+        if any(own[twin_id].values())
+    }
 
 
 def _quantity(fact: Fact) -> float:

@@ -92,7 +92,10 @@ class _Context(NamedTuple):
             if isinstance(entry, str) and not _GS1_CONTEXT.fullmatch(entry)
         )
         terms = {
-            key: it for entry in entries if isinstance(entry, dict) for key, it in entry.items()
+            key: value
+            for entry in entries
+            if isinstance(entry, dict)
+            for key, value in entry.items()
         }
         return cls([*dict.fromkeys(addresses)], terms)
 
@@ -117,12 +120,12 @@ def read_epcis(values: Iterable[tuple[Position, Any]]) -> Iterator[Record]:
         LedgerError: FILE_UNREADABLE if a document has no list of events.
     """
     for position, value in values:
-        for number, each in enumerate(value if isinstance(value, list) else [value], start=1):
-            if isinstance(each, dict) and _is_document(each):
-                yield from _read_document(position, each)
+        for number, item in enumerate(value if isinstance(value, list) else [value], start=1):
+            if isinstance(item, dict) and _is_document(item):
+                yield from _read_document(position, item)
             else:
                 where = f"event {number}" if isinstance(value, list) else ""
-                yield from _read_event(position, where, each, _Context([], {}), Provenance())
+                yield from _read_event(position, where, item, _Context([], {}), Provenance())
 
 
 def _is_document(value: Mapping[str, Any]) -> bool:
@@ -141,8 +144,8 @@ def _read_document(position: Position, document: Mapping[str, Any]) -> Iterator[
         yield Loss("parts of documents other than events, such as headers and master data", others)
     context = _Context.of(document.get("@context"))
     provenance = Provenance.of(position, document)
-    for number, each in enumerate(body["eventList"], start=1):
-        yield from _read_event(position, f"event {number}", each, context, provenance)
+    for number, event_body in enumerate(body["eventList"], start=1):
+        yield from _read_event(position, f"event {number}", event_body, context, provenance)
 
 
 def _read_event(

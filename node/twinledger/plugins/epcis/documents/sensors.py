@@ -67,16 +67,16 @@ def sensed(event: Event) -> Sensed:
         shared = {key: metadata[key] for key in ("time", "endTime", "deviceID") if key in metadata}
         for report in (shared | item for item in items(element, "sensorReport", dict)):
             other_count += len(_OTHERS & report.keys())
-            other_count += sum(report.get(each, 0) is None for each in _NUMBERS)
+            other_count += sum(report.get(key, 0) is None for key in _NUMBERS)
             for reading in _readings(report, event.time_us):
                 by_series[reading.series][typed(report, "deviceID", str)].append(reading)
     readings = [
-        each._replace(
+        reading._replace(
             series=_fitted(f"{series}_{_short(device)}" if len(by_device) > 1 else series)
         )
         for series, by_device in by_series.items()
         for device, own in by_device.items()
-        for each in own
+        for reading in own
     ]
     return Sensed(_subjects(event) if readings else [], readings, other_count)
 

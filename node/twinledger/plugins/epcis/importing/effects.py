@@ -74,8 +74,10 @@ class Effects:
             if twin_id not in things:
                 continue
             facts = [*(things[twin_id].recorded if by_recorded else ()), *own]
-            emptied = {it.get("relationship"): at for it, at in own.items() if not it.get("target")}
-            moves = (it for it in own if it.get("parent") and it.get("action") != "DELETE")
+            emptied = {
+                fact.get("relationship"): at for fact, at in own.items() if not fact.get("target")
+            }
+            moves = (fact for fact in own if fact.get("parent") and fact.get("action") != "DELETE")
             moved = next((own[move] for move in moves), None)
             for fact in facts:
                 name = fact.get("relationship")
@@ -160,7 +162,7 @@ class Effects:
         stored = thing.twin.reported if thing.twin else {}
         private = {content.path for content in thing.twin.contents} if thing.twin else ()
         for path, value in (await self.outcomes.values(thing)).items():
-            if any(overlap(f"reported/{path}", each) for each in private):
+            if any(overlap(f"reported/{path}", private_path) for private_path in private):
                 self.private_paths[f"{path_name(path)} of {twin_name(thing.id)}"] = None
             elif identity(stored.get(path)) != identity(value):
                 yield path, value

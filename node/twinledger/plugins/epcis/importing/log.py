@@ -87,7 +87,7 @@ class Log:
             self.twins[twin.id] = twin
             for series in series_of(twin):
                 await self._read_series(client, twin, series, times_us)
-        for event in [each for each in self.events.values() if each.is_declaration]:
+        for event in [event for event in self.events.values() if event.is_declaration]:
             if await self.is_word(event):
                 self._declared.add(event.key)
             else:
@@ -113,9 +113,9 @@ class Log:
                         authors[time_us, str(value)].add(origin.authors[0])
         values = [value for _, value in own]
         events = [*filter(None, events_in(values))]
-        self.events |= {each.identity: each for each in events}
+        self.events |= {event.identity: event for event in events}
         if any(private_series.name == series for private_series in twin.private_series):
-            self.private.update(each.key for each in events)
+            self.private.update(event.key for event in events)
         by_author = defaultdict[str, list[Any]](list)
         for time_us, value in own:
             for author in authors[time_us, str(value)]:
@@ -132,7 +132,9 @@ class Log:
         """Returns whether an event is the member's word. A device may write the log too."""
         if self.is_own(event):
             return True
-        identities = [await self._origins.identity(it) for it in self.authors[event.identity]]
+        identities = [
+            await self._origins.identity(author) for author in self.authors[event.identity]
+        ]
         return any(identity.role in KEEPERS for identity in identities)
 
     def doubted_writers(self, event: Event) -> set[str] | None:
@@ -164,14 +166,14 @@ class Log:
         Private events must all have readings, or none of them.
         """
         has_model = bool(agreed.rules.require_models) or any(
-            each.model.startswith(CHECKED_PREFIX) for each in self.twins.values()
+            twin.model.startswith(CHECKED_PREFIX) for twin in self.twins.values()
         )
         first_id = LOG_PREFIX + self.member
         series = PUBLIC_SERIES
         if privacy.is_asked:  # a series has one list of readers
             terms = f"{sorted(privacy.readers or ())} {privacy.keep_days}"
             name = PRIVATE_PREFIX + digest_of(terms)[:8]
-            if not all(has_key(it) for each in new for it in each.sensed.twin_ids):
+            if not all(has_key(twin_id) for entry in new for twin_id in entry.sensed.twin_ids):
                 name += UNKEYED_SUFFIX
             elif not new[0].sensed.twin_ids:
                 name += UNMEASURED_SUFFIX

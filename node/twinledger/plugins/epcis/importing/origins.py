@@ -54,7 +54,7 @@ class Origins:
 
     async def public(self, twin: Twin, series: str, span: range) -> AsyncIterator[Recorded]:
         """Yields at least the public samples of a span of time."""
-        if all(each.name != series for each in twin.series):
+        if all(stored.name != series for stored in twin.series):
             return
         filled = filled_hours(self._client.reads, twin.id, series, _whole_hours(span))
         for versions in merged_versions([totals async for totals in filled]):

@@ -64,8 +64,8 @@ class Outcomes:
         self._withdrawn = withdrawn
         self._vouching = vouching
         self._by_all = _Links(self.facts)
-        self._by_possible = _Links(lambda it: self._without(it, vouching[it.id].lacking))
-        self._by_trusted = _Links(lambda it: self._without(it, vouching[it.id].doubted))
+        self._by_possible = _Links(lambda thing: self._without(thing, vouching[thing.id].lacking))
+        self._by_trusted = _Links(lambda thing: self._without(thing, vouching[thing.id].doubted))
         self._open: set[str] = set()
         self._contested: set[str] = set()
         self._doubts = defaultdict[str, list[str]](list)
@@ -75,9 +75,10 @@ class Outcomes:
         """The warnings of the doubtful facts that have mattered."""
         return [
             Finding(
-                "NOT_RESTORED" if it == _NOT_RESTORED else "DOUBTFUL_FACT", it.format(some(own))
+                "NOT_RESTORED" if template == _NOT_RESTORED else "DOUBTFUL_FACT",
+                template.format(some(own)),
             )
-            for it, own in self._doubts.items()
+            for template, own in self._doubts.items()
         ]
 
     def facts(self, thing: Thing) -> list[Fact]:
@@ -100,7 +101,7 @@ class Outcomes:
         for twin_id in self._stated.keys() & things.keys():
             stated = self._stated[twin_id]
             recorded = {*things[twin_id].recorded}
-            if not (others_us := [it.time_us for it in recorded if it not in stated]):
+            if not (others_us := [fact.time_us for fact in recorded if fact not in stated]):
                 continue
             latest_us = max(others_us)
             for fact in stated:
@@ -108,7 +109,7 @@ class Outcomes:
                 if is_partial or fact.time_us <= latest_us:
                     is_new = fact not in recorded or fact.get("event") in unlogged
                     (self._contested if is_new else self._open).add(twin_id)
-        await self._vouching.read(things[each] for each in self._contested)
+        await self._vouching.read(things[twin_id] for twin_id in self._contested)
 
     async def holds(self, source: Thing, name: str, target: Thing, *, is_stored: bool) -> bool:
         """Returns whether a relationship is to exist."""
@@ -137,9 +138,11 @@ class Outcomes:
     async def is_made_up(self, source: Thing, name: str, target: Thing) -> bool:
         """Returns whether only doubted facts have named a relationship in facts."""
         entries = {("relationship", name), ("target", target.id)}
-        naming = [(source, it) for it in source.recorded if entries.issubset(it.entries)]
+        naming = [(source, fact) for fact in source.recorded if entries.issubset(fact.entries)]
         if name == CONTAINS:
-            naming += [(target, it) for it in target.recorded if it.get("parent") == source.id]
+            naming += [
+                (target, fact) for fact in target.recorded if fact.get("parent") == source.id
+            ]
         for thing, fact in naming:
             await self._vouching.read([thing])
             if fact not in self._vouching[thing.id].doubted:
@@ -185,12 +188,14 @@ class Outcomes:
         return values
 
     def _trusted_value(self, choice: "_Property", own: _Values, writers: Writers) -> Any:
-        doubted = [it for it in own if it[1] in writers.doubted and it[1] not in choice.stated]
+        doubted = [
+            pair for pair in own if pair[1] in writers.doubted and pair[1] not in choice.stated
+        ]
         ignored = {
             fact for value, fact in doubted if fact in writers.lacking or not choice.has(value)
         }
         value, by_trusted, by_all = (
-            choice.value([it for it in own if it[1] not in left_out], writers)
+            choice.value([pair for pair in own if pair[1] not in left_out], writers)
             for left_out in (ignored, {fact for _, fact in doubted}, ())
         )
         if doubted and not identity(value) == identity(by_trusted) == identity(by_all):
@@ -211,7 +216,9 @@ class _Property:
         self.stated = stated
         self._new = new
         every = thing.twin.properties if thing.twin else ()
-        own = (it for it in every if (it.section, it.path) == (Section.REPORTED, path))
+        own = (
+            stored for stored in every if (stored.section, stored.path) == (Section.REPORTED, path)
+        )
         self._stored = next(own, None)
 
     def has(self, value: Any) -> bool:
@@ -221,7 +228,7 @@ class _Property:
     def value(self, ordered: _Values, writers: Writers) -> Any:
         """Returns the value that it has after some facts."""
         stored = self._stored
-        is_given = any(self.has(it) for it, _ in (*ordered, *self.undone))
+        is_given = any(self.has(value) for value, _ in (*ordered, *self.undone))
         if self.undone and (stored is None or is_given):
             return ordered[-1][0] if ordered else None
         last = ordered[-1][1] if ordered else None
@@ -231,7 +238,7 @@ class _Property:
         origin = writers.origins.get(last) if last else None
         if stored and not (is_given and origin and stored.origin.height <= origin.height):
             return stored.value
-        return [it for it, fact in ordered if fact in self.stated or self.has(it)][-1]
+        return [value for value, fact in ordered if fact in self.stated or self.has(value)][-1]
 
 
 def _by_path(facts: Iterable[Fact]) -> dict[str, _Values]:

@@ -29,7 +29,11 @@ class Packing:
         while level:
             await self._things.read(level, level)
             met |= level
-            level = {it for each in level for it in self._inside(each)[:PARTS_MAX]} - met
+            level = {
+                part_id
+                for container_id in level
+                for part_id in self._inside(container_id)[:PARTS_MAX]
+            } - met
 
     def _inside(self, twin_id: str) -> list[str]:
         twin = self._things[twin_id].twin if twin_id in self._things else None
@@ -38,7 +42,9 @@ class Packing:
             for relationship in (twin.relationships if twin else ())
             if relationship.name == CONTAINS
         )
-        kept = (it for it in stored if (twin_id, CONTAINS, it) not in self._effects.ended)
+        kept = (
+            part_id for part_id in stored if (twin_id, CONTAINS, part_id) not in self._effects.ended
+        )
         return [*dict.fromkeys((*kept, *self._added.get(twin_id, ())))]
 
     def parts(self, twin_id: str) -> list[str]:
@@ -46,7 +52,9 @@ class Packing:
         twin_ids = [twin_id]
         met = {twin_id}
         for container in twin_ids:  # the list grows
-            twin_ids += (inside := [it for it in self._inside(container) if it not in met])
+            twin_ids += (
+                inside := [part_id for part_id in self._inside(container) if part_id not in met]
+            )
             met.update(inside)
             if len(twin_ids) > PARTS_MAX + 1:
                 break

@@ -37,7 +37,7 @@ def readings_of(
         elif twin_ids[1:] and len(twin_ids) * len(own) > _COPIES_MAX:
             losses[_TOO_MANY] += len(own)
         else:
-            for twin_id, reading in ((it, each) for it in twin_ids for each in own):
+            for twin_id, reading in ((twin_id, reading) for twin_id in twin_ids for reading in own):
                 if reading in (known := readings.setdefault((twin_id, reading.series), {})):
                     on_repeat(entry.position)
                 known.setdefault(reading, entry)
@@ -68,9 +68,9 @@ class SampleStager:
         """
         known = {(time_us, identity(value)) for time_us, value in recorded}
         known -= {(time_us, identity(value)) for time_us, value in again}
-        new = [it for it in wanted if (it[0][0], identity(it[0][1])) not in known]
+        new = [pair for pair in wanted if (pair[0][0], identity(pair[0][1])) not in known]
         positions = {sample[0]: position for sample, position in new}
-        beside = [(each, positions[each[0]]) for each in recorded if each[0] in positions]
+        beside = [(sample, positions[sample[0]]) for sample in recorded if sample[0] in positions]
         self._uncounted += len(wanted) - len(new) - len(beside)
         self._text_count += len(wanted)
         self._stage(key, [*beside, *new], is_from_ledger=True)
@@ -101,7 +101,11 @@ class SampleStager:
                 ((reading.time_us, reading.value), entry.position) for reading, entry in own.items()
             ]
             positions = {sample[0]: position for sample, position in samples}
-            beside = [(it, positions[it[0]]) for it in leaving.get(key, ()) if it[0] in positions]
+            beside = [
+                (sample, positions[sample[0]])
+                for sample in leaving.get(key, ())
+                if sample[0] in positions
+            ]
             self._uncounted -= len(beside)
             self._stage(key, beside, is_from_ledger=True)
             unit = next(iter(own)).unit

@@ -23,7 +23,7 @@ _NAME_READERS: Final = "Name the events' readers with --for"
 def erased_sample(things: Things, entry: Entry, facts: Iterable[tuple[str, Fact]]) -> str:
     """Names a series from which an event's reading, or one of some facts, was erased; or ""."""
     readings = [reading[:2] for reading in entry.sensed.readings]
-    stated = [(it, readings) for it in entry.sensed.twin_ids]
+    stated = [(twin_id, readings) for twin_id in entry.sensed.twin_ids]
     for twin_id, fact in facts:
         series = _private_series(things[twin_id]).get(SERIES)
         if series and any(
@@ -56,7 +56,7 @@ def public_leak(
         if (twin_id, series) in private or series in own:
             names.append(f"{series} of {twin_name(twin_id)}")
         elif twin and own:
-            is_beside_private |= all(each.name != series for each in twin.series)
+            is_beside_private |= all(stored.name != series for stored in twin.series)
     if names:
         detail = f"{names[0]} is private, and public events would show it"
         return LedgerError(Code.BAD_REQUEST, detail, next_step=f"{_NAME_READERS}.")

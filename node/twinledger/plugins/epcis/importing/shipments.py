@@ -93,10 +93,12 @@ class Shipments:
         approvals = Approvals(*client)
         known = dict[int, Approval]()
         async with aclosing(approvals.list(closed=True)) as newest:
-            async for each in newest:
-                known[each.number] = each
+            async for latest in newest:
+                known[latest.number] = latest
                 if len(known) == _CLOSED_MAX:
-                    known |= {it.number: it async for it in approvals.list(before=each.number)}
+                    known |= {
+                        older.number: older async for older in approvals.list(before=latest.number)
+                    }
                     break
         for approval in known.values():
             is_own = member_of(approval.asked.identity) == self._member
@@ -158,12 +160,12 @@ class Shipments:
     def _plan_withdrawals(self, entries: Sequence[Entry], wrong: Iterable[Event]) -> None:
         """Withdraws the open offers of events that are declared wrong or voided."""
         standing = {
-            Offer(it, self._parties.member(event, "destination")[0], event.time_us)
+            Offer(twin_id, self._parties.member(event, "destination")[0], event.time_us)
             for _, event, _ in entries
             if event.step == "shipping"
-            for it in things_of(event)
+            for twin_id in things_of(event)
         }
-        for event in (each for each in wrong if each.step == "shipping"):
+        for event in (event for event in wrong if event.step == "shipping"):
             for approval, offer in self._own_offers(things_of(event)):
                 if offer.time_us == event.time_us and offer not in standing:
                     self._withdraw(approval, offer, _DECLARED)
@@ -259,7 +261,9 @@ class Shipments:
     ) -> None:
         if len(parts) > PARTS_MAX:
             raise _NoHandOverError(f"it has over {PARTS_MAX} parts; hand them over in groups")
-        older = [it for it in parts if not (_is_new(comparison, it) or it in self._arriving)]
+        older = [
+            part for part in parts if not (_is_new(comparison, part) or part in self._arriving)
+        ]
         for part, record in (await custodians(client.reads, older)).items():
             if not record or record.custodian != self._member or record.since_us > offer.time_us:
                 raise _NoHandOverError(f"you did not have its part {twin_name(part)} at that time")
@@ -300,8 +304,8 @@ class Shipments:
             for approval, move in self._approvals.get(twin_id, ())
             if approval.status is ApprovalStatus.EXECUTED and custody is None
         ]
-        earlier = [each for each in moves if each[1] <= event.time_us]
-        return bool(earlier) and max(earlier, key=lambda it: it[1])[0] == self._member
+        earlier = [move for move in moves if move[1] <= event.time_us]
+        return bool(earlier) and max(earlier, key=lambda move: move[1])[0] == self._member
 
     async def _accept(
         self,

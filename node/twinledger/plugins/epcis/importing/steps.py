@@ -137,7 +137,9 @@ class _Events:
         if not with_properties:
             text = "states of twins, which would be public; --public records them as properties"
             stated = (
-                it for entry in self._live for it in facts_of(entry.event, with_properties=True)
+                twin_fact
+                for entry in self._live
+                for twin_fact in facts_of(entry.event, with_properties=True)
             )
             losses[text] = sum(not fact.get("action") for _, fact in stated)
         for loss in (+losses).items():
@@ -156,7 +158,9 @@ class _Events:
             if event.time_us > latest_us:
                 time = Timestamp(event.time_us).isoformat()
                 self._refuse(position, "eventTime is in the future", time)
-            elif log := next((each for each in named if each.startswith(LOG_PREFIX)), None):
+            elif log := next(
+                (twin_id for twin_id in named if twin_id.startswith(LOG_PREFIX)), None
+            ):
                 self._refuse(position, "an event names a member's log as a thing", log)
             elif not is_own and provenance.chain_id == self._client.session.chain_id.hex():
                 self._staging.add(Tally(Item.ENTRIES, Fate.LEFT_OUT, 1, _OF_OTHERS, position))
@@ -177,12 +181,16 @@ class _Events:
 
     async def _admitted(self, entries: Sequence[Entry], *, with_properties: bool) -> list[Entry]:
         """Leaves out the events with erased samples, and others' declarations of own events."""
-        twin_ids = {twin_id for each in entries for twin_id in each.sensed.twin_ids}
-        new = (it.event for it in entries if it.event.identity not in self._log.events)
-        facts = {it.identity: [*facts_of(it, with_properties=with_properties)] for it in new}
-        await self._things.read(twin_ids.union(it for own in facts.values() for it, _ in own), ())
-        events = (*self._log.events.values(), *(each.event for each in entries))
-        own = {each.key for each in events if not each.is_relayed}
+        twin_ids = {twin_id for entry in entries for twin_id in entry.sensed.twin_ids}
+        new = (entry.event for entry in entries if entry.event.identity not in self._log.events)
+        facts = {
+            event.identity: [*facts_of(event, with_properties=with_properties)] for event in new
+        }
+        await self._things.read(
+            twin_ids.union(twin_id for own in facts.values() for twin_id, _ in own), ()
+        )
+        events = (*self._log.events.values(), *(entry.event for entry in entries))
+        own = {event.key for event in events if not event.is_relayed}
         admitted = []
         for entry in entries:
             position, event, _ = entry
@@ -202,7 +210,7 @@ class _Events:
             self._staging.add(Tally(Item.ENTRIES, Fate.PRESENT if is_logged else Fate.NEW))
             if is_logged:
                 self._samples.count_present(len(samples_of(event)))
-        new = [each for each in entries if each.event.identity not in log.events]
+        new = [entry for entry in entries if entry.event.identity not in log.events]
         groups = defaultdict[bool, list[Entry]](list)
         for entry in new:
             groups[privacy.is_asked and not entry.sensed.twin_ids].append(entry)
@@ -216,15 +224,19 @@ class _Events:
                 text = f"the events become samples of {key[0]}, which {audience} can read"
                 for record in (Note(text), *records):
                     self._staging.add(record)
-            wanted = [((it.time_us, part), at) for at, it, _ in own for part in samples_of(it)]
-            declarations = (it for _, it, _ in own if it.is_declaration)  # each needs one writer
+            wanted = [
+                ((event.time_us, part), at) for at, event, _ in own for part in samples_of(event)
+            ]
+            declarations = (
+                event for _, event, _ in own if event.is_declaration
+            )  # each needs one writer
             again = [
                 (declaration.time_us, part)
                 for declaration in declarations
                 for part in samples_of(declaration)
             ]
             self._samples.add(key, wanted, log.samples.get(key, ()), again)
-        if any(log.was_erased(each.event.time_us) for each in new):
+        if any(log.was_erased(entry.event.time_us) for entry in new):
             self._doubt = "private events of these times were erased, and may be among them"
             if privacy.is_asked:
                 warn([Finding("WAS_ERASED", f"{self._doubt}. Leave those out of the files.")])
@@ -258,7 +270,7 @@ class _Events:
             for entry in entries
             if entry.event.key not in declared
         ]
-        if devices := {it for doubt in doubts for it in doubt or ()}:
+        if devices := {twin_id for doubt in doubts for twin_id in doubt or ()}:
             warn([Finding("DOUBTFUL_FACT", _UNFOUNDED.format(some(devices)))])
         if set() in doubts:
             warn([Finding("DOUBTFUL_FACT", _UNKNOWN_WRITER)])
@@ -270,18 +282,24 @@ class _Events:
     async def _stage_twins(self) -> None:
         things, effects = self._things, self._effects
         with_facts = effects.stated.keys() | effects.withdrawn.keys()
-        positions = {it: each.position for each in reversed(self._live) for it in each.twin_ids}
+        positions = {
+            twin_id: entry.position for entry in reversed(self._live) for twin_id in entry.twin_ids
+        }
         for twin_id, own in effects.stated.items():
             positions.setdefault(twin_id, next(iter(own.values())))
             positions |= {fact.get("target"): at for fact, at in own.items() if fact.get("target")}
-        await things.read(with_facts.union(positions, *(it.twin_ids for it in self._wrong)), ())
+        await things.read(
+            with_facts.union(positions, *(entry.twin_ids for entry in self._wrong)), ()
+        )
         await things.recognize(effects.stated)
         await things.read((), with_facts)
         ends = {end for source, _, target in effects.links(things) for end in (source, target)}
         await things.read(ends, ends)
-        unlogged = (it.event for it in self._live if not self._log.is_own(it.event))
+        unlogged = (entry.event for entry in self._live if not self._log.is_own(entry.event))
         await effects.outcomes.prepare(things, {event.digest for event in unlogged})
-        arriving = (it.twin_ids for it in self._live if self.shipments.comes_from_another(it.event))
+        arriving = (
+            entry.twin_ids for entry in self._live if self.shipments.comes_from_another(entry.event)
+        )
         elsewhere = self.shipments.met.union(*arriving)
         for twin_id, thing in things.items():
             if thing.twin is None and (twin_id in elsewhere or twin_id not in positions):
@@ -341,7 +359,7 @@ class _Events:
         packing = Packing(self._things, self._effects)
         moving = [entry.event for entry in own if entry.event.step in STEPS[:2]]
         if self._choices.parties:
-            await packing.read(it for event in moving for it in things_of(event))
+            await packing.read(twin_id for event in moving for twin_id in things_of(event))
         declarations = (entry.event for entry in self._wrong if entry.event.is_declaration)
         wrong = (
             declaration

@@ -50,7 +50,7 @@ class Thing:
     def fact_series(self) -> Series | None:
         """The series of its public facts."""
         series = self.twin.series if self.twin else ()
-        return next((each for each in series if each.name == SERIES), None)
+        return next((stored for stored in series if stored.name == SERIES), None)
 
     def lacks(self, slot: Slot, path: str) -> str:
         """Returns a loss for the plan if its model has no such path."""
@@ -84,7 +84,7 @@ class Things(dict[str, Thing]):
 
     async def read(self, twin_ids: Collection[str], with_facts: Collection[str]) -> None:
         """Adds those of some twins that it lacks, and the facts of those in `with_facts`."""
-        ids = {each for each in twin_ids if each not in self}
+        ids = {twin_id for twin_id in twin_ids if twin_id not in self}
         twins = await existing_twins(self._client.reads, ids, ids, lambda _: None)
         models = {self.new_model, *(summary.model for summary in twins.values())}
         await self._library.load(models, self._seconds)
@@ -95,7 +95,7 @@ class Things(dict[str, Thing]):
             thing.obstacle = _RETIRED if twin and twin.retired else ""
             if thing.lacks(Slot.SERIES, SERIES):
                 thing.fact_obstacle = f"effects on twins whose model lacks the telemetry {SERIES}"
-        unread = {it for it in with_facts if it in self} - self._with_facts
+        unread = {twin_id for twin_id in with_facts if twin_id in self} - self._with_facts
         self._with_facts |= unread
         await for_each(unread, self._read_facts)
 
@@ -107,7 +107,7 @@ class Things(dict[str, Thing]):
         hours = defaultdict[TotalsKey, list[Fact]](list)
         for twin_id, own in stated.items():
             if (series := self[twin_id].fact_series) and series.count == len(own):
-                for fact in sorted(own, key=lambda each: each.time_us):
+                for fact in sorted(own, key=lambda fact: fact.time_us):
                     hour = periods_at(fact.time_us)[-1]
                     hours[TotalsKey(TwinId(twin_id), SERIES, hour)].append(fact)
         keys = [*hours]
@@ -120,12 +120,17 @@ class Things(dict[str, Thing]):
             with suppress_codes(Code.ACCESS_DENIED, Code.PROOF_TOO_LARGE):
                 for key, raw in (await self._client.reads.state_records([*group])).items():
                     facts = hours[group[key]]
-                    columns = [it.time_us for it in facts], [dict(it.entries) for it in facts]
+                    columns = (
+                        [fact.time_us for fact in facts],
+                        [dict(fact.entries) for fact in facts],
+                    )
                     if raw and PeriodRecord.decode(raw).digest == chain_samples(
                         ZERO_HASH, *columns
                     ):
                         equal[group[key].twin_id] += len(facts)
-        for twin_id in (it for it, count in equal.items() if count == len(stated[it])):
+        for twin_id in (
+            twin_id for twin_id, count in equal.items() if count == len(stated[twin_id])
+        ):
             self[twin_id].recorded = [*stated[twin_id]]
 
     async def _read_facts(self, twin_id: str) -> None:

@@ -59,8 +59,8 @@ class Writers:
         recorded = {*self.doubted}
         times_us = [fact.time_us for fact in recorded]
         span = range(min(times_us), max(times_us) + 1)
-        private = [each async for each in origins.private(twin, SERIES, span)]
-        private.sort(key=lambda each: _position(each.origin), reverse=True)
+        private = [recorded async for recorded in origins.private(twin, SERIES, span)]
+        private.sort(key=lambda recorded: _position(recorded.origin), reverse=True)
         try:
             await self._follow(origins.history(twin_id), private)
         except LedgerError as error:
@@ -73,7 +73,7 @@ class Writers:
         if not self.doubted:
             return
         known = self.doubted & self.origins.keys()
-        identities = {it: await origins.identity(it) for it in {*map(self.name, known)}}
+        identities = {author: await origins.identity(author) for author in {*map(self.name, known)}}
         with suppress_codes(Code.ACCESS_DENIED):
             if not (policy := await client.reads.policy(twin_id, None)).partial:
                 self._access = access_of(policy, client.session.time.now_us)
@@ -129,7 +129,7 @@ class Writers:
             if update.kind in _CHANGES_OF_POLICY:
                 self._policy_height = update.origin.height
             if update.kind == "transfer_twin":
-                sellers = (it for it, at in self.origins.items() if _member(at) == owner)
+                sellers = (fact for fact, at in self.origins.items() if _member(at) == owner)
                 self.doubted.difference_update(sellers)
                 owner = update.operation.transfer_twin.new_owner
             if update.effect_id or not (update.kind and update.origin.authors):
@@ -139,7 +139,7 @@ class Writers:
             owner = _member(origin) if update.kind == "create_twin" else owner
             for path in _changed_paths(update):
                 self._changed_us[author, path] = origin.block_time_us
-            self._note(Recorded(*each, origin) for each in update.samples.get(SERIES, ()))
+            self._note(Recorded(*sample, origin) for sample in update.samples.get(SERIES, ()))
             changed = ((change.time_us, change.old) for change in update.corrected.get(SERIES, ()))
             for fact in (Fact.of(us, value) for us, value in changed if is_fact(value)):
                 self.origins.pop(fact, None)  # whoever states it again is a new writer
@@ -155,7 +155,7 @@ class Writers:
             times_us = (
                 self._changed_us.get((origin.authors[0], path), 0) for path in paths_of(fact)
             )
-            if all(origin.block_time_us - each < HOUR_US for each in times_us):
+            if all(origin.block_time_us - time_us < HOUR_US for time_us in times_us):
                 self.doubted.discard(fact)
 
 
@@ -176,11 +176,15 @@ class Vouching:
 
     async def read(self, things: Iterable[Thing]) -> None:
         """Examines several twins together, which reads each log only once."""
-        new = {it.id: Writers(it.recorded) for it in things if it.id not in self._writers}
+        new = {
+            thing.id: Writers(thing.recorded) for thing in things if thing.id not in self._writers
+        }
         self._writers |= new
-        every = (self._things[twin_id].twin for twin_id, it in new.items() if it.doubted)
-        twins = {each.id: each for each in every if each}
-        await for_each(twins, lambda it: new[it].read(self._client, self._origins, twins[it]))
+        every = (self._things[twin_id].twin for twin_id, writers in new.items() if writers.doubted)
+        twins = {twin.id: twin for twin in every if twin}
+        await for_each(
+            twins, lambda twin_id: new[twin_id].read(self._client, self._origins, twins[twin_id])
+        )
         wanted = defaultdict[str, set[tuple[str, Fact]]](set)
         for twin_id, writers in new.items():
             twin = self._things[twin_id].twin
@@ -189,7 +193,9 @@ class Vouching:
                 if writers.takes_word_of(member, fact, certain):
                     wanted[member].add((twin_id, fact))
         for member, own in wanted.items():
-            for twin_id, fact in own & await self._logged(member, [it.time_us for _, it in own]):
+            for twin_id, fact in own & await self._logged(
+                member, [fact.time_us for _, fact in own]
+            ):
                 new[twin_id].doubted.discard(fact)
                 new[twin_id].lacking.discard(fact)
 

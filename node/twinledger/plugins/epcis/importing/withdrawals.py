@@ -93,7 +93,9 @@ class Withdrawals:
             thing = things.get(key[0])
             if not (thing and thing.twin) or thing.lacks(Slot.SERIES, key[1]):
                 continue
-            readings = {it: entry for it, entry in own.items() if it not in kept.get(key, ())}
+            readings = {
+                reading: entry for reading, entry in own.items() if reading not in kept.get(key, ())
+            }
             recorded, done = await _history(client, key, readings)
             for reading, entry in readings.items():
                 is_done = (READING_REASON + entry.event.digest, reading.time_us) in done
@@ -132,9 +134,9 @@ class Withdrawals:
                 comparison.refuse(withdrawal.position, cause_of(error), error.detail, count=count)
             else:
                 self._planned.append(withdrawal)
-        if count := sum(len(each.samples) for each in self._planned):
+        if count := sum(len(withdrawal.samples) for withdrawal in self._planned):
             comparison.new["withdrawals"] += count
-            names = some({twin_name(each.twin_id) for each in self._planned})
+            names = some({twin_name(withdrawal.twin_id) for withdrawal in self._planned})
             note = f"error declarations withdraw {plural(count, 'sample')} of {names}"
             comparison.notes.append(f"{note}; the old values stay on the ledger")
         if self._upheld:
@@ -167,26 +169,28 @@ async def _upheld(
         members[member].add(twin_id)
         with suppress_codes(Code.TWIN_NOT_FOUND, Code.PROTOCOL_TOO_OLD):
             custody = await read_custody(client.reads, twin_id, ENTRIES_MAX)
-            for each in (custody.owner, *(entry.receiver for entry in custody.entries)):
-                members[each].add(twin_id)
+            for holder in (custody.owner, *(entry.receiver for entry in custody.entries)):
+                members[holder].add(twin_id)
     reader = LogReader(client.session, client.reads)
     upheld = dict[tuple[str, Reading], str]()
-    for each, twin_ids in members.items():
+    for log_member, twin_ids in members.items():
         stated = []
         declared = set[tuple[int, str]]()
-        async for event in _logged(client, reader, each):
+        async for event in _logged(client, reader, log_member):
             if event.is_declaration:
                 declared.add(event.key)
                 continue
             subjects, readings, _ = sensed(event)
-            for it in twin_ids.intersection(subjects):
-                stated += [(event, it, one) for one in wanted[it].intersection(readings)]
-        log = Log(each, Origins(client))  # it tells which of the declarations count
-        if doubtful := declared.intersection(it.key for it, _, _ in stated).difference(void):
+            for subject in twin_ids.intersection(subjects):
+                stated += [
+                    (event, subject, reading) for reading in wanted[subject].intersection(readings)
+                ]
+        log = Log(log_member, Origins(client))  # it tells which of the declarations count
+        if doubtful := declared.intersection(event.key for event, _, _ in stated).difference(void):
             await log.consult(client, (time_us for time_us, _ in doubtful))
         upheld |= {
-            (it, reading): each
-            for event, it, reading in stated
+            (twin_id, reading): log_member
+            for event, twin_id, reading in stated
             if not (event.key in void or log.voids(event))
         }
     if reader.lacking["hidden"] or reader.lacking["pruned"]:

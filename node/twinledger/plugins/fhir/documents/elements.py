@@ -47,7 +47,7 @@ def part(parent: dict[str, Any], key: str) -> dict[str, Any]:
 def objects(parent: dict[str, Any], key: str) -> list[dict[str, Any]]:
     """Returns a list of objects; empty if it is absent."""
     value = parent.get(key, [])
-    if not (isinstance(value, list) and all(isinstance(each, dict) for each in value)):
+    if not (isinstance(value, list) and all(isinstance(item, dict) for item in value)):
         raise wrong_type(key)
     return value
 

@@ -37,7 +37,9 @@ def json_text(value: Any, *, is_sorted: bool = False, depth: int = 0) -> str:
         )
         return f"{{{','.join(pairs)}}}"
     if isinstance(value, list):
-        return f"[{','.join(json_text(it, is_sorted=is_sorted, depth=depth + 1) for it in value)}]"
+        return (
+            f"[{','.join(json_text(item, is_sorted=is_sorted, depth=depth + 1) for item in value)}]"
+        )
     if isinstance(value, float) and not math.isfinite(value):
         raise ValueError("it has a number that is not finite")
     return value.text if isinstance(value, WrittenNumber) else json.dumps(value)

@@ -104,8 +104,8 @@ def _bundle(
 
 def _left_out(kind: str, entry: dict[str, Any]) -> Iterator[Record]:
     contained = entry["resource"].get("contained") if kind else None
-    for each in contained if isinstance(contained, list) else ():
-        if isinstance(each, dict) and each.get("resourceType") == "Observation":
+    for inner in contained if isinstance(contained, list) else ():
+        if isinstance(inner, dict) and inner.get("resourceType") == "Observation":
             yield Loss(f"Observations that {kind} resources contain")
     yield Loss(f"{kind} resources" if kind else "entries without a resource, such as deletions")
     yield Tally(Item.ENTRIES, Fate.LEFT_OUT)

@@ -190,13 +190,13 @@ def _names(subject: Subject | None) -> list[str]:
 
 def _further_mentions(content: dict[str, Any], own_name: str) -> Iterator[str]:
     """Yields the names in extensions, in the authors of notes and in contained resources."""
-    references = [it.get(key) for it in nested(content) for key in _FURTHER_REFERENCES]
+    references = [element.get(key) for element in nested(content) for key in _FURTHER_REFERENCES]
     return names_in([*references, *nested(content.get("contained"))], content, own_name)
 
 
 def names_in(references: Iterable[Any], content: dict[str, Any], own_name: str) -> Iterator[str]:
     """Yields the names in those parts of a resource that are references."""
-    for reference in (each for each in references if isinstance(each, dict)):
+    for reference in (reference for reference in references if isinstance(reference, dict)):
         with suppress(ValueError):  # a malformed one names nobody, and is not used
             yield from _names(_subject(content, reference, "", own_name))
 
@@ -234,8 +234,8 @@ def _by_identifier(reference: dict[str, Any], kind: str) -> tuple[str, ...]:
     """Returns the names that a reference's identifier may stand for. `kind` may be empty."""
     identifier = [part(reference, "identifier")]
     kinds = (subject for subject in SUBJECTS if kind in ("", subject))
-    described = ({"resourceType": it, "identifier": identifier} for it in kinds)
-    return tuple(name for each in described for name in identifier_names(each))
+    described = ({"resourceType": kind, "identifier": identifier} for kind in kinds)
+    return tuple(name for target in described for name in identifier_names(target))
 
 
 def _contained(content: dict[str, Any], own_id: str, container: str) -> Subject | None:
@@ -255,7 +255,7 @@ def kind_of(name: str) -> str:
 
 def names_of(content: dict[str, Any]) -> list[str]:
     """Returns what a Patient or a Device is called."""
-    names = [text(each, "name") for each in objects(content, "deviceName")]
+    names = [text(device_name, "name") for device_name in objects(content, "deviceName")]
     for item in objects(content, "name"):
         given = item.get("given")
         words = [*(given if isinstance(given, list) else ()), text(item, "family")]
@@ -273,5 +273,5 @@ def summary(content: dict[str, Any]) -> dict[str, Any]:
         key: text(content, key)[:_TEXT_LENGTH_MAX] for key in ("id", "birthDate", "serialNumber")
     }
     for key, texts in lists.items():
-        values[key] = [each[:_TEXT_LENGTH_MAX] for each in texts[:_LISTED_MAX]]
+        values[key] = [label[:_TEXT_LENGTH_MAX] for label in texts[:_LISTED_MAX]]
     return {key: value for key, value in values.items() if value}

@@ -82,12 +82,12 @@ def results_of(content: dict[str, Any], json: str) -> tuple[Result, ...]:
     time_us, precision = _time(content)
     exclusion = _exclusion(content, json, time_us)
     results = []
-    for each, panel in _valued(content):
-        value = _number(each)
-        quantity = part(each, "valueQuantity")
-        code, display = _concept(part(each, "code"))
+    for element, panel in _valued(content):
+        value = _number(element)
+        quantity = part(element, "valueQuantity")
+        code, display = _concept(part(element, "code"))
         measure = Measure(code, panel, _unit(quantity), precision)
-        if own := exclusion or _own_exclusion(each, value, measure):
+        if own := exclusion or _own_exclusion(element, value, measure):
             results.append(Result(own))
         else:
             results.append(Result("", measure, display, time_us or 0, value or 0))
@@ -102,12 +102,12 @@ def is_void(content: dict[str, Any]) -> bool:
 def _valued(content: dict[str, Any]) -> Iterator[tuple[dict[str, Any], str]]:
     """Yields each part that has a value or says why not, with its `Measure.panel`."""
     panel = _concept(content["code"])[0]
-    for each in (content, *objects(content, "component")):
-        count = sum(key.startswith("value") for key in each)
+    for element in (content, *objects(content, "component")):
+        count = sum(key.startswith("value") for key in element)
         if count > 1:
             raise ValueError("a result has several values")
-        if count or "dataAbsentReason" in each:
-            yield each, "" if each is content else panel
+        if count or "dataAbsentReason" in element:
+            yield element, "" if element is content else panel
 
 
 def _exclusion(content: dict[str, Any], json: str, time_us: int | None) -> str:

@@ -52,11 +52,11 @@ def without_narratives(resource: Resource) -> Resource:
     """
     content, is_changed = resource.content, False
     contained = content.get("contained")
-    for each in (content, *(contained if isinstance(contained, list) else ())):
-        if not isinstance(each, dict):
+    for element in (content, *(contained if isinstance(contained, list) else ())):
+        if not isinstance(element, dict):
             continue
-        is_changed |= each.pop("text", None) is not None
-        for reference in (each.get("subject"), each.get("patient")):
+        is_changed |= element.pop("text", None) is not None
+        for reference in (element.get("subject"), element.get("patient")):
             if isinstance(reference, dict):
                 is_changed |= reference.pop("display", None) is not None
                 is_changed |= reference.pop("_display", None) is not None

@@ -81,7 +81,9 @@ def differ_only_in_mentions(sent: Resource, edited: Resource) -> bool:
             for part in parts
         )
 
-    one, other = (parsed(_essence(it | {"text": None})) for it in (content, edited.content))
+    one, other = (
+        parsed(_essence(version | {"text": None})) for version in (content, edited.content)
+    )
     return _agree("", one, other, may_differ)
 
 
@@ -91,16 +93,22 @@ def _agree(key: str, sent: Any, edited: Any, may_differ: Callable[[Any], bool]) 
         return json_text(sent) == json_text(edited)
     edited = edited if isinstance(edited, type(sent)) else type(sent)()
     if isinstance(sent, dict):
-        return all(_agree(it, sent.get(it), edited.get(it), may_differ) for it in sent | edited)
+        return all(
+            _agree(name, sent.get(name), edited.get(name), may_differ) for name in sent | edited
+        )
     if key in _MENTIONING:
-        return len(edited) <= len(sent) and all(may_differ(it) or it in edited for it in sent)
-    return all(_agree(key, one, other, may_differ) for one, other in zip_longest(sent, edited))
+        return len(edited) <= len(sent) and all(may_differ(name) or name in edited for name in sent)
+    return all(
+        _agree(key, sent_item, other, may_differ) for sent_item, other in zip_longest(sent, edited)
+    )
 
 
 def _essence(content: dict[str, Any]) -> str:
     """Returns all but the id and the link to the subject, which senders and exports make up."""
     subject = content.get("subject", {})
-    subject = {key: it for key, it in subject.items() if key not in ("reference", "identifier")}
+    subject = {
+        key: value for key, value in subject.items() if key not in ("reference", "identifier")
+    }
     return json_text(content | {"id": "", "subject": subject}, is_sorted=True)
 
 
@@ -134,7 +142,7 @@ def _contradict(first: dict[str, Any], second: dict[str, Any]) -> bool | None:
 def _person_doubt(new: dict[str, Any], old: dict[str, Any]) -> Relation | None:
     if (contradict := _contradict(new, old)) is False:
         return None
-    one, other = ({name.casefold() for name in names_of(it)} for it in (new, old))
+    one, other = ({name.casefold() for name in names_of(patient)} for patient in (new, old))
     signs = [contradict, bool(one and other and one.isdisjoint(other))]
     signs += (
         key in new and key in old and new[key] != old[key] for key in ("birthDate", "serialNumber")

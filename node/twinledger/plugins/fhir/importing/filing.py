@@ -72,7 +72,7 @@ def locate(entries: Sequence[Entry], register: Register) -> list[Located]:
     """Returns the Patients and Devices, and then the Observations, each in the files' order."""
     twin_of = cache(register.twin_of)
     aliases = defaultdict[object, set[str]](set)
-    subjects = [each for each in entries if each.resource.kind != OBSERVATION]
+    subjects = [entry for entry in entries if entry.resource.kind != OBSERVATION]
     for subject in subjects:
         for key in (*subject.resource.aliases, (subject.position, subject.resource.full_url)):
             aliases[key].add(twin_of(subject.resource.name))
@@ -93,16 +93,20 @@ def locate(entries: Sequence[Entry], register: Register) -> list[Located]:
         located = _located(entry, twins_of(entry), register)
         names = (entry.resource.subject or Subject()).identifiers
         known = {
-            it for each in names for it in (*aliases.get(each, ()), *register.twins_with(each))
+            twin_id
+            for name in names
+            for twin_id in (*aliases.get(name, ()), *register.twins_with(name))
         }
         is_mixed = bool(known) and located.twin_id not in known
         return Located(entry, located.name, "", _MIXED) if is_mixed else located
 
     located = [
-        Located(it, it.resource.name, twin_of(it.resource.name), "", twins_of(it))
-        for it in subjects
+        Located(
+            subject, subject.resource.name, twin_of(subject.resource.name), "", twins_of(subject)
+        )
+        for subject in subjects
     ]
-    observations = (each for each in entries if each.resource.kind == OBSERVATION)
+    observations = (entry for entry in entries if entry.resource.kind == OBSERVATION)
     return [*located, *map(located_observation, observations)]
 
 
@@ -142,7 +146,7 @@ class Filing:
         self._dossiers = dossiers
         self._readers, self._withholding = readers, withholding
         self._subject_labels = cache(self._stored_subject_labels)
-        self._last = {each.name: each for each in located if not each.fault}
+        self._last = {location.name: location for location in located if not location.fault}
         self._doubtful: set[str] = set()
         self.obstacle: Callable[[str, str], str] = cache(self._obstacle_of)
         self._bases = cache(self._bases_of)
@@ -174,7 +178,10 @@ class Filing:
         others = [self._dossiers[twin_id] for twin_id in self._register.twins_with(located.name)]
         if resource.kind != OBSERVATION:
             others = []
-        if any(it.unreadable or (it.twin and it.twin.partial) for it in (dossier, *others)):
+        if any(
+            candidate.unreadable or (candidate.twin and candidate.twin.partial)
+            for candidate in (dossier, *others)
+        ):
             return _UNREADABLE
         if self._is_erased(located, others):
             return _ERASED
@@ -207,7 +214,9 @@ class Filing:
         dossier = self._dossiers[located.twin_id]
         name = located.name
         if located.entry.resource.kind != OBSERVATION:
-            return any(self._dossiers[it].is_erased for it in (located.twin_id, *located.others))
+            return any(
+                self._dossiers[twin_id].is_erased for twin_id in (located.twin_id, *located.others)
+            )
         if any(other.stored_of(name) for other in others if other is not dossier):
             return False
         # If it has left and is nowhere, nothing can tell that this version is outdated.
@@ -217,28 +226,32 @@ class Filing:
         entry, name, twin_id = located[:3]
         twin_ids = [*dict.fromkeys([twin_id, *self._register.twins_with(name)])]
         history = sorted(
-            ((it, each) for each in twin_ids for it in self._dossiers[each].versions.get(name, ())),
+            (
+                (stored, holder_id)
+                for holder_id in twin_ids
+                for stored in self._dossiers[holder_id].versions.get(name, ())
+            ),
             key=lambda pair: pair[0].revision,
         )
-        known = [(each, it.resource) for it, each in history if it.resource]
+        known = [(twin_id, version.resource) for version, twin_id in history if version.resource]
         outcome = self._relation(located, known) if known else Relation.NEWER
         if fate := self._unwanted(located, outcome):
             return fate
         # After an interruption, an Observation that moves may be in both twins or in neither.
-        former = [each for each in twin_ids[1:] if self._has(each, name)]
+        former = [other_id for other_id in twin_ids[1:] if self._has(other_id, name)]
         is_new = outcome is not Relation.SAME or not self._has(twin_id, name)
         is_erased = self._dossiers[twin_id].is_erased
-        is_closed = any(self.obstacle(each, RESULTS) == _CLOSED for each in former)
+        is_closed = any(self.obstacle(former_id, RESULTS) == _CLOSED for former_id in former)
         if cause := _CLOSED * is_closed or (
             self._hindrance(located) if is_new and not is_erased else ""
         ):
             return self._refuse(located, cause)
         is_repeated = name in self.filed.get(twin_id, ())
         revision = history[-1][0].revision if history else 0
-        for each in former:
-            self._dossiers[each].add(Version(name, revision + is_new, None))
-        for each in twin_ids[is_erased:]:
-            self.filed[each][name] = entry
+        for former_id in former:
+            self._dossiers[former_id].add(Version(name, revision + is_new, None))
+        for filed_id in twin_ids[is_erased:]:
+            self.filed[filed_id][name] = entry
         if is_erased:
             self._warn_of_numbers(name, twin_ids[1:])
             return Fate.CORRECTIONS
@@ -268,7 +281,7 @@ class Filing:
 
     def _relation(self, located: Located, known: Sequence[tuple[str, Resource]]) -> Relation:
         """Compares a resource with its known versions, each of which comes after its twin."""
-        versions = [each for _, each in known]
+        versions = [holder_id for _, holder_id in known]
         last = self._last[located.name]
 
         def compared(it: Located) -> Relation:
@@ -356,7 +369,7 @@ class Filing:
         if twin.retired or twin.owner != self._register.member:
             return _CLOSED
         differ = any(content.readers != self._readers for content in parts_of(twin, folder)[-1:])
-        series = (it for it in twin.private_series if it.name.startswith(f"{folder}/"))
+        series = (stored for stored in twin.private_series if stored.name.startswith(f"{folder}/"))
         newest = (
             private_series.bindings[-1]
             for private_series in series

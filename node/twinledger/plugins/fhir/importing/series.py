@@ -65,7 +65,7 @@ class Series:
     @property
     def is_unsettled(self) -> bool:
         """Whether the sample of an earlier version may still count, where it cannot be read."""
-        return any(result.time_us in it for result, _ in self.former for it in self.unseen)
+        return any(result.time_us in span for result, _ in self.former for span in self.unseen)
 
 
 def touched_series(
@@ -91,10 +91,14 @@ def touched_series(
                     (own.stated if is_present else own.former).append((result, entry.position))
                 elif is_present:
                     _count_excluded(comparison, result)
-    for result in (it for resource in dossier.present() for it in resource.results):
+    for result in (
+        stored_result for resource in dossier.present() for stored_result in resource.results
+    ):
         if result.measure and (known := series.get(name_of(result.measure))):
             known.wanted[_key(result)] += 1
-    return [series[each] for each in sorted(series)]  # the order of corrections is public
+    return [
+        series[series_name] for series_name in sorted(series)
+    ]  # the order of corrections is public
 
 
 def _legend(result: Result) -> dict[str, str]:
@@ -130,12 +134,14 @@ class SeriesComparison:
             bound = (
                 {private_series.name for private_series in twin.private_series} if twin else set()
             )
-            for each in (it for it in series[twin_id] if it.name in bound):
-                await self._read(each)
+            for bound_series in (
+                candidate for candidate in series[twin_id] if candidate.name in bound
+            ):
+                await self._read(bound_series)
 
         await for_each(series, read)
-        for each in chain.from_iterable(series.values()):
-            self._add(each)
+        for touched in chain.from_iterable(series.values()):
+            self._add(touched)
         await self._conclude(privacy)
 
     def _add(self, series: Series) -> None:
@@ -163,7 +169,9 @@ class SeriesComparison:
             if spare[result.time_us]:
                 old, _ = spare[result.time_us].pop()
                 changes.append((SampleChange(result.time_us, old, result.value), position))
-            elif cause := series.obstacle or _UNSEEN * any(result.time_us in it for it in unseen):
+            elif cause := series.obstacle or _UNSEEN * any(
+                result.time_us in span for span in unseen
+            ):
                 comparison.accounts.add(Item.READINGS, Fate.READ)
                 self._refuse(position, cause, f"{series.name} of {series.twin_id}", 1)
             else:
@@ -209,7 +217,7 @@ class SeriesComparison:
             run.lines.append(line)
         for run in runs.values():
             staging.add(run)
-        for change, position in sorted(changes, key=lambda each: each[0].time_us):
+        for change, position in sorted(changes, key=lambda pair: pair[0].time_us):
             if change.withdrawn or change.old != change.new:
                 staged = StagedSeries(len(staging.series), *key, position)
                 comparison.corrections.add(staging.series.setdefault(key, staged), position, change)

@@ -103,9 +103,11 @@ class FhirImport(Standard):
         dossiers = await self._dossiers(client, opener)
         filing = Filing(comparison, register, dossiers, readers, self._located, self._withholding)
         # A result that moves to an erased patient is known only by its version in another twin.
-        erased = {twin_id for twin_id, each in dossiers.items() if each.is_erased}
-        for number, each in enumerate(sorted(self._located, key=lambda it: it.twin_id in erased)):
-            filing.add(each)
+        erased = {twin_id for twin_id, stored in dossiers.items() if stored.is_erased}
+        for number, located in enumerate(
+            sorted(self._located, key=lambda candidate: candidate.twin_id in erased)
+        ):
+            filing.add(located)
             if number % _TURN == 0:
                 await asyncio.sleep(0)
         self._updates, series = {}, dict[str, list[Series]]()
@@ -126,7 +128,10 @@ class FhirImport(Standard):
         await samples.compare(series, self.choices.privacy._replace(readers=readers))
         self._leftovers = {}
         for twin_id, touched in series.items():
-            if not (dossiers[twin_id].has_lost(RESULTS) or any(it.is_unsettled for it in touched)):
+            if not (
+                dossiers[twin_id].has_lost(RESULTS)
+                or any(series.is_unsettled for series in touched)
+            ):
                 leftovers = dossiers[twin_id].leftovers(filing.filed[twin_id], register.patients_of)
                 await self._plan_destruction(client, comparison, twin_id, leftovers)
         comparison.stop = comparison.stop or _conflict(comparison, self.choices)
@@ -157,17 +162,21 @@ class FhirImport(Standard):
         ):
             step = "Name other readers with --for. Nothing was recorded."
             raise LedgerError(Code.MEMBER_NOT_FOUND, unknown[0], next_step=step)
-        for name in (it.partition(":")[2] for it in named if it.startswith("identity:")):
+        for name in (
+            reader.partition(":")[2] for reader in named if reader.startswith("identity:")
+        ):
             if await client.reads.state_record(identity_key(IdentityName(name))) is None:
                 raise LedgerError(Code.BAD_READERS, f"there is no identity {name}")
         return named or (f"member:{self._register.member}",)
 
     async def _dossiers(self, client: Client, opener: Opener) -> dict[str, Dossier]:
-        twin_ids = {it for each in self._located for it in (each.twin_id, *each.others)} - {""}
-        named = (self._register.patients_of(each.entry.resource) for each in self._located)
+        twin_ids = {
+            twin_id for located in self._located for twin_id in (located.twin_id, *located.others)
+        } - {""}
+        named = (self._register.patients_of(located.entry.resource) for located in self._located)
         every = twin_ids.union(*named)  # of these it only matters whether they are erased
         twins = await existing_twins(client.reads, every, every, lambda _: None)
-        dossiers = {each: Dossier(each, whole(twins.get(each))) for each in every}
+        dossiers = {twin_id: Dossier(twin_id, whole(twins.get(twin_id))) for twin_id in every}
         terms = client.session, opener.holders, self.timeout_seconds
         await for_each(twin_ids & twins.keys(), lambda twin_id: dossiers[twin_id].read(*terms))
         return dossiers
@@ -177,13 +186,17 @@ class FhirImport(Standard):
         contents = dossier.twin.contents if dossier.twin else ()
         stored = {content.path for content in contents if not content.erased}
         values: dict[str, Any] = {
-            it.name: it.legend for it in series if it.stated and f"reported/{it.name}" not in stored
+            stated.name: stated.legend
+            for stated in series
+            if stated.stated and f"reported/{stated.name}" not in stored
         }
         if dossier.logs[DETAILS].added:
-            resource = next(each for each in dossier.present() if each.kind != OBSERVATION)
+            resource = next(
+                resource for resource in dossier.present() if resource.kind != OBSERVATION
+            )
             values[DETAILS] = summary(resource.content) | ({"patient": patient} if patient else {})
         elif not stored:
-            subjects = (each.subject.name for each in dossier.present() if each.subject)
+            subjects = (resource.subject.name for resource in dossier.present() if resource.subject)
             if (name := next(subjects, "")) and "#" not in name:
                 values[SUBJECT] = name[:_NAME_LENGTH_MAX]
         return values
@@ -227,7 +240,9 @@ class FhirImport(Standard):
     async def send_before_samples(self, client: Client, delivery: Delivery) -> None:
         """Stores the files and values of several twins at a time."""
         updates, seconds = self._updates, self.timeout_seconds
-        await for_each(updates, lambda it: send_update(client, delivery, updates[it], seconds))
+        await for_each(
+            updates, lambda twin_id: send_update(client, delivery, updates[twin_id], seconds)
+        )
 
     async def send_last(self, client: Client, delivery: Delivery) -> None:
         """Destroys the leftovers."""
@@ -241,7 +256,7 @@ class FhirImport(Standard):
         reader = warning.fields.get("reader")
         if not reader or warning.fields["twin"] == self._register.twin_id:
             return warning
-        labels = sorted({label_of(each) for each in (*self._updates, warning.fields["twin"])})
+        labels = sorted({label_of(twin_id) for twin_id in (*self._updates, warning.fields["twin"])})
         grants = (
             Step.GRANT_MODEL.inline(model=label, subject=reader, permission="read")
             for label in labels
@@ -257,7 +272,11 @@ async def _require_no_retention(client: Client, member: str) -> None:
     with suppress_codes(Code.ACCESS_DENIED):  # only a proof of absence can be denied
         raw = await client.reads.state_record(private_models_key(member))
     models = decode_private_models(raw) if raw else {}
-    for label in (it for it in LABELS.values() if it in models and models[it].keep_days):
+    for label in (
+        model_id
+        for model_id in LABELS.values()
+        if model_id in models and models[model_id].keep_days
+    ):
         raise retention_error(f"the retention of the private model {label}", "End that retention")
 
 

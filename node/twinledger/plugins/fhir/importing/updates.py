@@ -71,7 +71,7 @@ async def send_update(
         sources[update.readers] = sorted(
             value_sources(changes, limits), key=lambda source: source.path
         )
-    for log in (each for each in update.logs if each.added):
+    for log in (log for log in update.logs if log.added):
         sources[log.readers or update.readers] += log.sources()
     stager = Stager(client.writer, Opener(client.session))
     puts = list[Operation]()
@@ -120,7 +120,7 @@ async def destroy_leftovers(
         version += len(transaction)
     terms = Terms(log.readers, copies, None, None, seconds)
     changes = await Stager(client.writer, opener).stage(twin_id, [*log.sources()], terms)
-    changes += (operations.erase_content(twin_id, each) for each in log.discarded)
+    changes += (operations.erase_content(twin_id, path) for path in log.discarded)
     return await _commit(client, twin_id, version, changes, seconds)
 
 

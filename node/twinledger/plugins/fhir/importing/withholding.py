@@ -72,7 +72,7 @@ class Withholding(NamedTuple):
 def label_refusal(labels: Sequence[str]) -> str:
     """Returns the cause for a resource that some security labels keep back."""
     listed = labels[:_LISTED_MAX]
-    options = " ".join(f"--share-label {each}" for each in listed)
+    options = " ".join(f"--share-label {label}" for label in listed)
     return advising(
         f"the resource, its bundle or its subject has the security label {', '.join(listed)}; to"
         f" give it to another member, add {options}",

@@ -94,7 +94,7 @@ class Dossier:
             try:
                 lines = await log.read(session, holders, self.twin, seconds)
                 versions = (Version.of(parsed(line.decode()), path) for path, line in lines)
-                for version in sorted(versions, key=lambda each: each.revision):
+                for version in sorted(versions, key=lambda version: version.revision):
                     self.versions[version.name].append(version)
             except LedgerError as error:
                 if error.code not in (Code.NOT_A_READER, Code.ACCESS_DENIED):
@@ -114,13 +114,13 @@ class Dossier:
 
     def present(self) -> Iterator[Resource]:
         """Yields the newest version of each resource that is still here."""
-        newest = (each[-1].resource for each in self.versions.values() if each)
+        newest = (versions[-1].resource for versions in self.versions.values() if versions)
         return filter(None, newest)
 
     def resources(self) -> Iterator[Resource]:
         """Yields every version of every resource."""
         return filter(
-            None, (version.resource for each in self.versions.values() for version in each)
+            None, (version.resource for versions in self.versions.values() for version in versions)
         )
 
     def versions_in(self, folder: str) -> list[Version]:
@@ -150,8 +150,8 @@ class Dossier:
         """Returns the names of the Observations of which other twins have had versions."""
         return [
             name
-            for name, each in self.versions.items()
-            if each[-1].resource and len(self.stored_of(name)) < each[-1].revision
+            for name, versions in self.versions.items()
+            if versions[-1].resource and len(self.stored_of(name)) < versions[-1].revision
         ]
 
     def leftovers(
@@ -162,7 +162,7 @@ class Dossier:
         Either the Observation has moved away, or its newest version no longer names that patient.
         """
         leftovers = list[Version]()
-        for name in (each for each in names if kind_of(each) == OBSERVATION):
+        for name in (name for name in names if kind_of(name) == OBSERVATION):
             versions = self.versions.get(name, [])
             newest = versions[-1].resource if versions else None
             named = patients_of(newest) | {self.twin_id} if newest else set()
@@ -183,8 +183,8 @@ class Dossier:
         log.discard(paths := {leftover.path for leftover in leftovers})
         staying = [
             version
-            for each in self.versions.values()
-            for version in each
+            for versions in self.versions.values()
+            for version in versions
             if version not in leftovers
         ]
         log.added |= dict.fromkeys(version.line() for version in staying if version.path in paths)

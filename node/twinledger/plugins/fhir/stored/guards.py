@@ -35,7 +35,7 @@ async def check_erasure(change: ContentChange) -> None:
     """Raises BAD_REQUEST if files or other twins would keep what is to be erased."""
     twin, name = change.twin, change.name
     parts = FHIR_TWIN_ID.fullmatch(twin.id)
-    if not (parts and (folders := [each for each in FOLDERS if _reaches(twin, name, each)])):
+    if not (parts and (folders := [folder for folder in FOLDERS if _reaches(twin, name, folder)])):
         return
     register = Register(parts[1], parts[2] or "")
     search = Search(change.writer, change.reads, change.opener, register, change.timeout_seconds)
@@ -143,6 +143,6 @@ def _reaches(twin: Twin, name: str, folder: str) -> bool:
 def _copies(twin: Twin, name: str) -> Iterator[tuple[str, Content]]:
     """Yields what a name does not reach, although it has the same data as something reached."""
     reached = {record.path for record in records_named(twin, name)}
-    for folder in (each for each in FOLDERS if _reaches(twin, name, each)):
+    for folder in (folder for folder in FOLDERS if _reaches(twin, name, folder)):
         copies = records_named(twin, DETAILS) if folder == DETAILS else parts_of(twin, folder)
         yield from ((folder, copy) for copy in copies if not (copy.erased or copy.path in reached))

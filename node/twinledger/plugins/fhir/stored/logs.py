@@ -103,7 +103,7 @@ class Log:
         number = self.number
         lines = [self.last]
         size = len(self.last)
-        for line in (f"{each}\n".encode() for each in self.added):
+        for line in (f"{line}\n".encode() for line in self.added):
             if size >= FULL_BYTES:
                 yield from [(number, lines)] if lines[1:] else ()
                 number = number + 1

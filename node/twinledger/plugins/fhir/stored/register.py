@@ -76,7 +76,7 @@ class Register:
         self.is_new = False
         self.readers = content.readers
         try:
-            for line in (json.loads(each) for _, each in lines):
+            for line in (json.loads(line) for _, line in lines):
                 for name in line["names"]:
                     self._twins[name] = (*self._twins.get(name, ()), str(line["twin"]))
                 if "contained" not in line:
@@ -85,7 +85,9 @@ class Register:
             raise damaged(f"the index of {self.twin_id}") from None
 
     def _key_record(self, twin: Twin) -> Content | None:
-        content = next((each for each in twin.contents if each.path == f"reported/{KEY}"), None)
+        content = next(
+            (content for content in twin.contents if content.path == f"reported/{KEY}"), None
+        )
         if twin.owner != self.member or (content and content.reference.member != self.member):
             detail = f"another member owns or wrote {self.twin_id}, and could undo the pseudonyms"
             step = f"Have it transferred to {self.member}, and set a new key (docs/fhir.md)."
@@ -131,7 +133,7 @@ class Register:
 
     def note(self, twin_id: str, names: Iterable[str]) -> None:
         """Adds names to the index."""
-        for name in (self._pseudonym(24, "name", each) for each in names):
+        for name in (self._pseudonym(24, "name", name) for name in names):
             if twin_id not in (known := self._twins.get(name, ())):
                 self._twins[name] = (*known, twin_id)
                 self._added[twin_id].append(name)

@@ -74,7 +74,7 @@ class Search:
             if register.is_new or twin.id not in _twins_named(register, {*names, *moved}):
                 self._unread.append(f"the key that made {twin.id}")
                 return
-            formers = {it for each in moved for it in register.twins_with(each)}
+            formers = {twin_id for name in moved for twin_id in register.twins_with(name)}
             for twin_id in sorted(formers - {twin.id}):
                 with suppress_codes(Code.TWIN_NOT_FOUND):
                     await self._check_former(await self._twin(twin_id), own, moved)
@@ -123,12 +123,12 @@ class Search:
             return
         measures = measures_of(version for name in names for version in own.stored_of(name))
         tests = {self._register.series_of(twin.id, measure) for measure in measures}
-        for each, is_by_import in (await self._keeping(twin, dossier)).items():
-            if is_by_import or each in tests:
-                erasure = operations.erase_series(twin.id, [each])
-                await self._note(wording.MOVED, twin, TOP + each, [erasure])
+        for series_name, is_by_import in (await self._keeping(twin, dossier)).items():
+            if is_by_import or series_name in tests:
+                erasure = operations.erase_series(twin.id, [series_name])
+                await self._note(wording.MOVED, twin, TOP + series_name, [erasure])
             else:  # it may be a sample that somebody recorded by hand
-                self._remains[wording.CORRECTED].add((twin.id, TOP + each))
+                self._remains[wording.CORRECTED].add((twin.id, TOP + series_name))
 
     async def _keeping(self, twin: Twin, dossier: Dossier) -> dict[str, bool]:
         """Returns the series whose corrections have a number that no stored version has.
@@ -140,10 +140,12 @@ class Search:
             return {}
         stored = defaultdict[str, set[bytes]](set)
         keeping = {}
-        for it in (result for resource in dossier.resources() for result in resource.results):
-            if it.measure:
-                name = self._register.series_of(twin.id, it.measure)
-                stored[name].add(sample_identity(it.time_us, it.value))
+        for test_result in (
+            result for resource in dossier.resources() for result in resource.results
+        ):
+            if test_result.measure:
+                name = self._register.series_of(twin.id, test_result.measure)
+                stored[name].add(sample_identity(test_result.time_us, test_result.value))
         for name in (series.name for series in twin.private_series):
             reader = SeriesReader(self._writer.session, self._reads, twin.id, name)
             with suppress_codes(Code.SERIES_ERASED), redirected(lambda _: None):
@@ -169,7 +171,9 @@ class Search:
             for link in resource.links
         }
         linked = _twins_named(register, links) if DETAILS in folders else set()
-        others = {it for name in names for it in register.twins_with(MENTION + name)}
+        others = {
+            mentioning_id for name in names for mentioning_id in register.twins_with(MENTION + name)
+        }
         for twin_id in sorted(
             (linked | others | await self._unindexed(own.twin_id)) - {own.twin_id}
         ):
@@ -181,8 +185,8 @@ class Search:
                 dossier = await self._dossier(twin, folders)
                 await self._check_observations(twin, dossier, own.twin_id, names)
                 await self._check_details(twin, dossier, own.twin_id, names)
-                for each in await self._keeping(twin, dossier) if twin_id in others else ():
-                    self._remains[wording.CORRECTED].add((twin_id, TOP + each))
+                for series_name in await self._keeping(twin, dossier) if twin_id in others else ():
+                    self._remains[wording.CORRECTED].add((twin_id, TOP + series_name))
 
     async def _unindexed(self, twin_id: str) -> set[str]:
         """Returns all twins of the same source, if the index may lack some of their references."""
@@ -268,7 +272,9 @@ class Search:
 
         Two bundles may share a urn, so the twin that the import took for its patient decides.
         """
-        for content in (it for it in records_named(device, f"reported/{DETAILS}") if not it.erased):
+        for content in (
+            record for record in records_named(device, f"reported/{DETAILS}") if not record.erased
+        ):
             value = (
                 await self._opener.open_one(content.reference, frozenset(), self._seconds)
             ).value
@@ -295,7 +301,7 @@ class Search:
         for kind, names in self._obstacles.items():
             detail, step = wording.sentences(kind, names)
             raise LedgerError(Code.BAD_REQUEST, detail, next_step=step)
-        texts = [". ".join(wording.sentences(*each)) for each in self._remains.items()]
+        texts = [". ".join(wording.sentences(*remainder)) for remainder in self._remains.items()]
         if self._unread:
             texts.append(wording.unread_sentence({*self._unread}))
         warn(findings("STILL_STORED", texts, twin=twin_id))
