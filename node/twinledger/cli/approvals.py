@@ -221,7 +221,8 @@ async def _read(
     ledger: Ledger, number: int
 ) -> tuple[Approval, ApprovalPreview | None, dict[str, RuleRecord]]:
     """Returns an approval with its preview, and the versions of rules that it would agree to."""
-    approval, rules = await ledger.approvals.get(number), {}
+    approval = await ledger.approvals.get(number)
+    rules = {}
     for version in dict.fromkeys(chain.from_iterable(map(_agreed_to, approval.operations))):
         with suppress_codes(Code.UNKNOWN_RULE, Code.BAD_REQUEST):  # it may add that one first
             rules[version] = await ledger.rules.get(version)
@@ -260,7 +261,8 @@ def _approval_lines(
     *,
     full: bool,
 ) -> Iterator[str]:
-    status, closed = str(approval.status), approval.closed
+    status = str(approval.status)
+    closed = approval.closed
     if closed is not None:
         status += (
             f" at {time_text(closed.origin.block_time_us)}, by the answer of {closed.identity}"
@@ -385,7 +387,8 @@ def approve(
     narrate(_question_lines(approval, preview, rules, full=full))
     narrate("")
     leave_to_explain(partial(_is_printed, approval, preview))
-    signed, own = approval_hash or approval.hash, connection.target.identity
+    signed = approval_hash or approval.hash
+    own = connection.target.identity
     if own and signed == approval.hash:
         terms["seen"] = _seen_height(approval, inspection, seen, own.member)
     answered = connection.run(lambda ledger: ledger.approvals.approve(number, signed, **terms))
@@ -432,7 +435,8 @@ def _outcome_text(answered: AnsweredApproval, dry_run: bool) -> str:
         return f"It {was} executed."
     if answered.status is not ApprovalStatus.OPEN:
         return "It has ended, and changed nothing."
-    text, parties = f"It {was} NOT executed", printable(listing(answered.waits_for))
+    text = f"It {was} NOT executed"
+    parties = printable(listing(answered.waits_for))
     if answered.code:
         text += f" ({': '.join(filter(None, (answered.code, answered.detail)))})"
         if not answered.lacks_signatures:

@@ -185,7 +185,8 @@ def show(model_id: str, connection: Connection) -> Answer:
 
 def _model_lines(records: dict[str, ModelRecord]) -> Iterator[str]:
     model_id = next(reversed(records))  # the user may have typed a short name
-    definition, origin = records[model_id].model, records[model_id].origin
+    definition = records[model_id].model
+    origin = records[model_id].origin
     authors = printable(",".join(origin.authors))
     yield fields_text(
         [

@@ -183,7 +183,8 @@ def _name(file: BinaryIO) -> str:
 
 
 def _check(inputs: Inputs) -> Proven:
-    raw, chain_id = as_written(inputs.proof.raw, _decode), inputs.chain_id
+    raw = as_written(inputs.proof.raw, _decode)
+    chain_id = inputs.chain_id
     recovery = as_signed(inputs.recovery.raw, RecoveryFile.parse) if inputs.recovery else None
     trusted = trusted_head(as_written(inputs.head.raw, _decode)) if inputs.head else None
     if raw.startswith(traces.FIRST_LINE):
@@ -264,7 +265,8 @@ def _compare(proven: Proven, samples: SampleFile, *, drops_repeats: bool) -> tup
     order, sorted_hours = order_of_recording(
         claim, samples.times_us, samples.values, drops_repeats=drops_repeats
     )
-    times_us, values = [samples.times_us[i] for i in order], [samples.values[i] for i in order]
+    times_us = [samples.times_us[i] for i in order]
+    values = [samples.values[i] for i in order]
     outside = check_samples(claim, times_us, values)
     return outside, sorted_hours, len(samples.lines) - len(order)
 
@@ -338,7 +340,8 @@ def _page_errors(page: Path) -> Iterator[None]:
 
 def _verdict_lines(proven: Proven, *, brief: bool) -> Iterator[str]:
     # A script may read any section, so a file or a pipe always gets them.
-    overview, with_more = proven.overview, brief or not sys.stdout.isatty() or explains()
+    overview = proven.overview
+    with_more = brief or not sys.stdout.isatty() or explains()
     sections = [_section("PROVEN" if proven.is_complete else "PROVEN IN PART", overview)]
     if with_more:
         width = max(len(member) for member, _ in proven.signatures)

@@ -188,9 +188,9 @@ class AccessControl:
             wanted.add(fleet_name(each))
             if each != fleet_name(each):
                 records = await resolve(self._reads, each, timeout_seconds)
-                models = {key: it.model for key, it in records.items()}
+                models = {key: record.model for key, record in records.items()}
                 wanted |= Rulebook({}, models).fleet_names(each)
-        return tuple(each for each in rules if not model or each.model in wanted)
+        return tuple(rule for rule in rules if not model or rule.model in wanted)
 
     async def sign_off(
         self,
@@ -362,10 +362,10 @@ async def transferring(
     may_follow = rules is None or len(rules) > 0
     coming = await following(session, twin_id, new_owner, timeout_seconds) if may_follow else ()
     if rules is None:
-        rules = [each.id for each in coming]
+        rules = [rule.id for rule in coming]
         if rules:
             warn([sale_warning(twin_id, new_owner, rules)])
-    grants = any(each.writes_without_grant and each.id in rules for each in coming)
+    grants = any(rule.writes_without_grant and rule.id in rules for rule in coming)
     return operations.transfer_twin(
         twin_id, new_owner, expected_version=expected_version, rules=rules, grant_writes=grants
     )

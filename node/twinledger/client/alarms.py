@@ -114,7 +114,9 @@ class _Survey:
 
     def open_versions(self) -> list[int]:
         """Returns the alarms that are certainly open: no withheld update can have closed them."""
-        return sorted(each for each in self.times_us if each > max(self.closed, self.withheld))
+        return sorted(
+            time_us for time_us in self.times_us if time_us > max(self.closed, self.withheld)
+        )
 
 
 async def closing(
@@ -123,14 +125,15 @@ async def closing(
     """Returns the operation of `close`, the alarms that were read, and the twin's version."""
     session, reads = writer.session, writer.reads
     twin_id, name, given, reason, seen_at = request
-    survey, is_needless = _Survey(reads, twin_id, name), False
+    survey = _Survey(reads, twin_id, name)
+    is_needless = False
     twin = await reads.twin(twin_id, timeout_seconds) if given is None else None
     through = twin.version if twin else given or 0
     async with best_effort(session, timeout_seconds):
         twin = twin or await reads.twin(twin_id, timeout_seconds)
         await survey.read_back(twin.version)
         is_known = seen_at is None and survey.is_complete and through <= twin.version
-        if is_known and not any(each <= through for each in survey.open_versions()):
+        if is_known and not any(version <= through for version in survey.open_versions()):
             is_open = await missed_alarms.may_be_open(writer, twin, name, through, survey.last)
             is_needless = not is_open
     if is_needless:
@@ -151,12 +154,13 @@ async def close(
     operation, survey, version = await closing(writer, request, timeout_seconds)
     through = operation.close_alarm.through_version
     receipt = await writer.commit(operation, timeout_seconds, authors)
-    is_exact, previous = False, receipt.events[0].version - 1
+    is_exact = False
+    previous = receipt.events[0].version - 1
     async with best_effort(session, timeout_seconds):
         if version and previous > version:  # somebody else may have closed them meanwhile
             await survey.read(version, min(previous, version + EXAMINED_MAX))
         is_exact = survey.is_complete and previous <= version + EXAMINED_MAX
-    closed = [each for each in survey.open_versions() if each <= through]
+    closed = [open_version for open_version in survey.open_versions() if open_version <= through]
     if given is None:
         text = "no version was named, so this also closed any alarm that you have not seen."
         newest = f" The newest is dated {moment(survey.times_us[closed[-1]])}." if closed else ""

@@ -82,11 +82,11 @@ async def open_requests(
         _require_active(twin)
         now_us = session.time.now_us
         yielded = {number: until for number, until in yielded.items() if until > now_us}
-        for each in twin.commands:
-            is_open = not each.answered and each.deadline_us > now_us
-            if is_open and each.device in (None, own_name) and each.number not in yielded:
-                yielded[each.number] = each.deadline_us
-                yield each
+        for command in twin.commands:
+            is_open = not command.answered and command.deadline_us > now_us
+            if is_open and command.device in (None, own_name) and command.number not in yielded:
+                yielded[command.number] = command.deadline_us
+                yield command
                 break
         else:
             if not follow:
@@ -128,9 +128,9 @@ async def outcome(
 
 
 def _request(twin: Twin, number: int) -> Command:
-    for each in twin.commands:
-        if each.number == number:
-            return each
+    for command in twin.commands:
+        if command.number == number:
+            return command
     hidden = ", or this identity may not read it" if twin.partial else ""
     raise LedgerError(Code.COMMAND_NOT_FOUND, f"request {number} of {twin.id}{hidden}")
 

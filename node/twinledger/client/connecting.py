@@ -187,7 +187,8 @@ class _Connector:
         Raises:
             LedgerError: see `connect`.
         """
-        session, deadline = self._session, Deadline(self._session.timeout_seconds)
+        session = self._session
+        deadline = Deadline(self._session.timeout_seconds)
         await session.nodes.connect(deadline.remaining / 2, chosen=self._chosen)
         if session.profile is None or session.profile.insecure:
             response = await self._check_chain(deadline)
@@ -229,7 +230,8 @@ class _Connector:
 
     def _believe(self, response: GetConsortiumResponse) -> None:
         """Takes the word of a node without TLS, for which no certified head can vouch."""
-        session, nodes = self._session, Consortium.decode(response.record).nodes
+        session = self._session
+        nodes = Consortium.decode(response.record).nodes
         members: dict[str, str] = {node.client_address: member for member, node in nodes}
         if not session.profile and len(set(members.values())) == 1:  # also through a tunnel
             members |= dict.fromkeys(session.nodes.addresses, nodes[0][0])
@@ -251,8 +253,8 @@ class _Connector:
         answers = await ask_all(session.nodes, read, min(deadline.remaining, LATE_SECONDS))
         # Use values that enough nodes report or exceed for an honest one to be among them.
         needed = session.nodes.needed
-        times = sorted((each.answer[0] for each in answers), reverse=True)[needed - 1 :] or [0]
-        lifetimes = sorted(each.answer[1] for each in answers)[:needed] or [LIFETIME_US]
+        times = sorted((answer.answer[0] for answer in answers), reverse=True)[needed - 1 :] or [0]
+        lifetimes = sorted(answer.answer[1] for answer in answers)[:needed] or [LIFETIME_US]
         session.time.claim(times[0], lifetimes[-1])
 
     def _begin(self, chain_id: bytes) -> None:
@@ -312,7 +314,7 @@ class _Connector:
         self._session.profile = updated
         endpoints = endpoints_of(updated)
         if not self._discover:
-            endpoints = [each for each in endpoints if each.address in self._named]
+            endpoints = [endpoint for endpoint in endpoints if endpoint.address in self._named]
         if endpoints and len(nodes) == 1:
             # No other node could take the correction of a mistyped address.
             current = self._session.nodes.current.endpoint

@@ -132,9 +132,12 @@ class CustodyChanges:
         request = HandOverRequest(twin_id, receiver, at, note, with_parts, relationship)
         signers = [*writer.co_authors(authors), *writer.sender.co_authors]
         custody, changes = await handing_over(writer, request, signers, seconds)
-        parts = tuple(each.hand_over.twin_id for each in changes[1:])
+        parts = tuple(change.hand_over.twin_id for change in changes[1:])
         result = HandOver(twin_id, custody.custodian, receiver, parts)
-        is_direct = receiver in {_own_member(writer), *(it.partition("/")[0] for it in signers)}
+        is_direct = receiver in {
+            _own_member(writer),
+            *(signer.partition("/")[0] for signer in signers),
+        }
         if signers and not is_direct:
             advice = "Hand it over without one. The offer asks everybody who must agree."
             raise LedgerError(
@@ -191,13 +194,14 @@ async def handing_over(
 
     `signers` are the identities that sign besides this client's.
     """
-    twin_id, receiver = request.twin_id, names.member(request.receiver)
+    twin_id = request.twin_id
+    receiver = names.member(request.receiver)
     state = await writer.session.read(read_consortium, seconds)
     Feature.CUSTODY.require(state.protocol_in_force)
     if state.consortium.member(receiver) is None:
         raise LedgerError(Code.MEMBER_NOT_FOUND, receiver)
     custody = await read_custody(writer.reads, twin_id)
-    members = {_own_member(writer), *(each.partition("/")[0] for each in signers)}
+    members = {_own_member(writer), *(signer.partition("/")[0] for signer in signers)}
     _require_giver(custody, members, receiver)
     first = operations.hand_over(
         twin_id, custody.custodian, receiver, at=request.at, note=request.note
@@ -207,7 +211,9 @@ async def handing_over(
         raise LedgerError(Code.BAD_HAND_OVER_TIME, f"{when} is in the future")
     changes = [first]
     changes += await _parts(writer, first, request, seconds)
-    await _refuse_pending(writer, custody, {each.hand_over.twin_id for each in changes}, seconds)
+    await _refuse_pending(
+        writer, custody, {change.hand_over.twin_id for change in changes}, seconds
+    )
     return custody, changes
 
 
@@ -236,11 +242,19 @@ async def _parts(
 ) -> list[Operation]:
     """Returns the hand-overs of all that a twin contains, each after that of its container."""
     whole, name = first.hand_over, request.relationship
-    changes, met, containers = list[Operation](), {whole.twin_id}, [whole.twin_id]
+    changes = list[Operation]()
+    met = {whole.twin_id}
+    containers = [whole.twin_id]
     for container in containers:  # the list grows
         twin = await writer.reads.twin(container, seconds)
-        inside = [it.target_id for it in twin.relationships if it.name == name]
-        inside = [each for each in inside if each not in met and request.with_parts is not False]
+        inside = [
+            relationship.target_id
+            for relationship in twin.relationships
+            if relationship.name == name
+        ]
+        inside = [
+            twin_id for twin_id in inside if twin_id not in met and request.with_parts is not False
+        ]
         warn(_full_series(twin))
         if len(met) + len(inside) > PARTS_MAX and request.with_parts:
             detail = f"{whole.twin_id} has over {PARTS_MAX} parts; hand them over in groups"
@@ -295,8 +309,8 @@ async def _refuse_pending(
         givers = {custody.owner}
     async with aclosing(reads.many(0, open_only=True)) as approvals:
         async for approval in approvals:
-            offers = (each.hand_over for each in approval.operations)
-            offer = next((it for it in offers if it.twin_id in twin_ids), None)
+            offers = (operation.hand_over for operation in approval.operations)
+            offer = next((hand_over for hand_over in offers if hand_over.twin_id in twin_ids), None)
             if offer is None or names.member_of(approval.asked.identity) not in givers:
                 continue
             _, preview = await reads.one(approval.number, seconds, with_preview=True)
@@ -309,7 +323,9 @@ async def _attach(
     writer: Writer, operation: Operation, custody: Custody, photo: Path, seconds: float | None
 ) -> None:
     """Attaches a photo, and names it in a hand-over."""
-    message, session, reads = operation.hand_over, writer.session, writer.reads
+    message = operation.hand_over
+    session = writer.session
+    reads = writer.reads
     suffix = (
         photo.suffix.lower() if photo.suffix[1:].isascii() and photo.suffix[1:].isalnum() else ""
     )

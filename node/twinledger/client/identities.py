@@ -68,9 +68,11 @@ class Identities:
                 member could neither be met nor lifted without it, or if more of those name it than
                 could be examined in time. `rotate` stops a stolen key too, and keeps the identity.
         """
-        operation, seconds = operations.revoke_identity(identity), timeout_seconds
+        operation = operations.revoke_identity(identity)
+        seconds = timeout_seconds
         if not force:
-            began_s, seconds = time.monotonic(), self._session.seconds(timeout_seconds)
+            began_s = time.monotonic()
+            seconds = self._session.seconds(timeout_seconds)
             await check_revocation(self._session, [identity], seconds)
             seconds -= min(time.monotonic() - began_s, seconds / 2)
         with settled([identity]):
@@ -90,8 +92,10 @@ class Identities:
         The signer (`author`, by default this client's identity) must be the identity itself or an
         admin of its member. An admin's new key needs its `Identity.key_proof`.
         """
-        signer, name = self._writer.sender.signer(author), names.identity(identity)
-        state, endorsement = await self._session.read(read_consortium, timeout_seconds), None
+        signer = self._writer.sender.signer(author)
+        name = names.identity(identity)
+        state = await self._session.read(read_consortium, timeout_seconds)
+        endorsement = None
         member = state.consortium.member(names.member_of(name))
         if member and name in map(member.identity, member.admins):
             endorsement = endorse_admin(
@@ -119,6 +123,7 @@ async def endorsement_for(
     """Returns a client's endorsement of a new identity, if its role needs one."""
     if role is not Role.ADMIN:
         return None
-    signer, name = writer.sender.signer(), names.identity(identity)
+    signer = writer.sender.signer()
+    name = names.identity(identity)
     state = await writer.session.read(read_consortium, timeout_seconds)
     return endorse_admin(state.consortium, writer.session.chain_id, signer, name, public_key)

@@ -366,7 +366,8 @@ class Ledger:
     async def _warn_and_send(
         self, transaction: SignedTransaction, wait: Wait, timeout_seconds: float | None
     ) -> TransactionStatus:
-        planner, body = self._writer.planner, read_body(transaction)
+        planner = self._writer.planner
+        body = read_body(transaction)
         if transaction.deliveries.open:  # it may have been sent, and would repeat only itself
             body.Clear()
         try:
@@ -581,7 +582,7 @@ class Ledger:
         Raises:
             LedgerError: BAD_TWIN_ID for an id or a prefix that no twin can have, such as `pump-*`.
         """
-        watched = [watched_id(each) for each in twin_ids]
+        watched = [watched_id(twin_id) for twin_id in twin_ids]
         if private_series:
             query = self._session, self._reads, watched, prefix, after
             updates = series_reads.watch_with_segments(*query)

@@ -62,7 +62,7 @@ class DoesNotFit(LedgerError):  # noqa: N818 - named like its code
     """
 
     def __init__(self, misfits: Sequence[Misfit]) -> None:
-        lines = "".join(f"\n    {printable(f'{each.key}: {each.rule}')}" for each in misfits)
+        lines = "".join(f"\n    {printable(f'{misfit.key}: {misfit.rule}')}" for misfit in misfits)
         super().__init__(Code.TWIN_DOES_NOT_FIT, lines)
         self.misfits: tuple[Misfit, ...] = tuple(misfits)
 
@@ -127,7 +127,7 @@ class Migration:
         new = old and await self._model_after(self.twin_id)
         if not (old and new):
             return
-        if paths := [it for it in old.parts if is_reinterpreted(old.parts, new.parts, it)][
+        if paths := [part for part in old.parts if is_reinterpreted(old.parts, new.parts, part)][
             :_NAMED_MAX
         ]:
             text = (
@@ -172,12 +172,13 @@ class Migration:
         return values
 
     def _relationships_after(self, twin: Twin) -> list[tuple[str, str]]:
-        held = [(each.name, each.target_id) for each in twin.relationships]
+        held = [(relationship.name, relationship.target_id) for relationship in twin.relationships]
         return [each for each in held if each not in self.unrelate]
 
     async def _misfits(self) -> list[Misfit]:
         """Returns all parts of the twin, as it is now, that would not fit after the changes."""
-        twin, model = await self._twin(self.twin_id), await self._model_after(self.twin_id)
+        twin = await self._twin(self.twin_id)
+        model = await self._model_after(self.twin_id)
         if model is None:
             return []
         refusals: dict[str, LedgerError] = {}
@@ -190,7 +191,9 @@ class Migration:
         relationships = self._relationships_after(twin)
         counts = Counter(name for name, _ in relationships)
         described: dict[tuple[str, str], Mapping[str, PropertyValue]] = {
-            (it.name, it.target_id): it.properties for it in twin.relationships if it.properties
+            (relationship.name, relationship.target_id): relationship.properties
+            for relationship in twin.relationships
+            if relationship.properties
         }
         for name, target_id in relationships:
             try:
@@ -210,8 +213,10 @@ class Migration:
                     raise
         rules = await self._misread(twin)
         rules |= {
-            key: "{path} {problem}".format_map(it.fields) if "problem" in it.fields else it.detail
-            for key, it in refusals.items()
+            key: "{path} {problem}".format_map(refusal.fields)
+            if "problem" in refusal.fields
+            else refusal.detail
+            for key, refusal in refusals.items()
         }
         return [Misfit(key, rules[key]) for key in sorted(rules)]
 
@@ -231,25 +236,26 @@ class Migration:
         ]
         kept += [
             (
-                f"{RELATIONSHIPS}/{it.name}/{it.target_id}",
-                it.name,
-                dict(it.properties),
+                f"{RELATIONSHIPS}/{relationship.name}/{relationship.target_id}",
+                relationship.name,
+                dict(relationship.properties),
                 "unrelate it",
             )
-            for it in twin.relationships
-            if it.properties and (it.name, it.target_id) not in self.unrelate
+            for relationship in twin.relationships
+            if relationship.properties
+            and (relationship.name, relationship.target_id) not in self.unrelate
         ]
         private = {
-            each.path: _PRIVATE
-            for each in twin.contents
-            if not (each.erased or is_file(each.path))
-            and is_reinterpreted(old.parts, new.parts, each.path.partition("/")[2])
+            content.path: _PRIVATE
+            for content in twin.contents
+            if not (content.erased or is_file(content.path))
+            and is_reinterpreted(old.parts, new.parts, content.path.partition("/")[2])
         }
         private |= {
-            f"telemetry/{each.name}": _PRIVATE
-            for each in twin.private_series
-            if not all(it.erased for it in each.bindings)
-            and is_reinterpreted(old.parts, new.parts, each.name)
+            f"telemetry/{series.name}": _PRIVATE
+            for series in twin.private_series
+            if not all(binding.erased for binding in series.bindings)
+            and is_reinterpreted(old.parts, new.parts, series.name)
         }
         return private | {
             key: f"{inner} {problem}; {advice}"

@@ -50,16 +50,16 @@ async def may_be_open(writer: Writer, twin: Twin, name: str, through: int, last:
     versions = await _versions(writer.session)
     if versions is None:
         return not (is_recent and last.through_version + 1 == twin.version)
-    rules = [it for it in versions if _raises(it, twin.id, name)]
+    rules = [version for version in versions if _raises(version, twin.id, name)]
     if not rules or twin.private_series or last.is_dated:
         return bool(rules)
-    if not is_recent and any(_needs_no_write(it, last) for it in rules):
+    if not is_recent and any(_needs_no_write(rule, last) for rule in rules):
         return True
     if twin.version <= after:
         return False
     async with aclosing(writer.reads.history(twin_requests.history(twin.id, after))) as updates:
         async for update in updates:
-            if any(_may_meet(it, update, _shows_in_values(it, twin, last)) for it in rules):
+            if any(_may_meet(rule, update, _shows_in_values(rule, twin, last)) for rule in rules):
                 return True
             if update.version >= twin.version:
                 break
@@ -69,20 +69,20 @@ async def may_be_open(writer: Writer, twin: Twin, name: str, through: int, last:
 async def _versions(session: Session) -> list[Definition] | None:
     """Returns every version of every rule, since an alarm outlasts its own; None if too many."""
     page = await rule_page(session, None, ListRulesRequest(page_size=_RULES_MAX), None)
-    known = {(it.name, it.version): it for it in page.versions}
-    latest = {it.name: it.latest for it in page.versions}
+    known = {(version.name, version.version): version for version in page.versions}
+    latest = {version.name: version.latest for version in page.versions}
     if page.next_after_name or sum(latest.values()) - len(known) > _EARLIER_VERSIONS_MAX:
         return None
     for name, number in {(k, it + 1) for k in latest for it in range(latest[k])} - known.keys():
         earlier = await rule_page(session, None, ListRulesRequest(name=name, version=number), None)
-        known |= {(it.name, it.version): it for it in earlier.versions}
-    return [read_definition(it.definition) for it in known.values()]
+        known |= {(version.name, version.version): version for version in earlier.versions}
+    return [read_definition(record.definition) for record in known.values()]
 
 
 def _raises(rule: Definition, twin_id: str, name: str) -> bool:
     if rule.scope.startswith(twin_scope("")) and rule.scope != twin_scope(twin_id):
         return False
-    names = [it.name for it in rule.actions if it.kind is ActionKind.RAISE]
+    names = [action.name for action in rule.actions if action.kind is ActionKind.RAISE]
     return name in names or (name == NOTICE_FAILED and rule.kind is not RuleKind.REQUIRE)
 
 
@@ -108,15 +108,17 @@ def _may_meet(rule: Definition, update: TwinUpdate, shows_in_values: bool) -> bo
     paths, second = rule.expression.paths, rule.second
     if (second and second.is_restless) or (update.kind == "create_twin" and not paths):
         return True
-    written = [(f"telemetry/{name}", it.values) for name, it in update.samples.items()]
+    written = [(f"telemetry/{name}", samples.values) for name, samples in update.samples.items()]
     written += [
         (f"{it.section.value}/{it.path}", [it.value] if it.action is Action.SET else [])
         for it in update.changes
     ]
     for key, values in written:
-        if any(key in leaf_keys(it) or it in leaf_keys(key) for it in own_paths(paths)):
+        if any(key in leaf_keys(path) or path in leaf_keys(key) for path in own_paths(paths)):
             is_only_input = shows_in_values and len(paths) == 1 and key in leaf_keys(paths[0])
-            if not (is_only_input and values and all(_is_false(rule, key, it) for it in values)):
+            if not (
+                is_only_input and values and all(_is_false(rule, key, value) for value in values)
+            ):
                 return True
     return False
 
@@ -125,5 +127,5 @@ def _is_false(rule: Definition, key: str, value: object) -> bool:
     """A mirror reads an int as a double if the series has those."""
     (path,), budget = rule.expression.paths, Budget(INT_MAX)
     forms = (value, float(value)) if type(value) is int else (value,)
-    reads = ({path: entry_at(it, key, path)}.get for it in forms)
+    reads = ({path: entry_at(form, key, path)}.get for form in forms)
     return all(truth_of(rule.expression, it, 0, budget) is False for it in reads)

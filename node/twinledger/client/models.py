@@ -228,7 +228,8 @@ class Models:
             LedgerError: MEMBER_NOT_FOUND.
         """
         member = names.member(owner or names.member_of(self._writer.sender.signer().identity))
-        agreed, raw = await self._reads.consortium(None, allow_uncertified=False), None
+        agreed = await self._reads.consortium(None, allow_uncertified=False)
+        raw = None
         if agreed.consortium.member(member) is None:
             raise LedgerError(Code.MEMBER_NOT_FOUND, member)
         if Feature.PRIVATE_SERIES.is_in(agreed.protocol_in_force):
@@ -361,7 +362,8 @@ def packed(models: Iterable[Model], limits: Limits) -> list[list[Operation]]:
 
 def _texts(documents: Sequence[Document]) -> tuple[dict[str, bytes], list[str]]:
     """Returns what `read_documents` does. A document that is no file is named by its number."""
-    paths, texts = [], {}
+    paths = []
+    texts = {}
     for number, document in enumerate(documents, start=1):
         if isinstance(document, str | os.PathLike):
             paths.append(Path(document))

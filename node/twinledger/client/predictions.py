@@ -171,20 +171,20 @@ class Predictions:
             if error.code is not Code.TWIN_NOT_FOUND:
                 raise
             links, changes = (), [operations.create_twin(predictor, set=values)]
-        if link not in [(each.name, each.target_id) for each in links]:
+        if link not in [(relationship.name, relationship.target_id) for relationship in links]:
             changes.append(operations.relate(predictor, *link))
         with consenting(public):
             return await self._writer.commit_all(changes, timeout_seconds)
 
     async def _require_public(self, prediction: Prediction, seconds: float | None) -> None:
-        used = {(each.twin_id, each.series) for each in prediction.inputs}
+        used = {(source.twin_id, source.series) for source in prediction.inputs}
         used.add((prediction.target.twin_id, prediction.target.series))
         for twin_id in sorted(dict(used)):
             with suppress_codes(Code.TWIN_NOT_FOUND):
-                for each in (await self._reads.complete_twin(twin_id, seconds)).private_series:
-                    if (twin_id, each.name) in used:
+                for series in (await self._reads.complete_twin(twin_id, seconds)).private_series:
+                    if (twin_id, series.name) in used:
                         detail = (
-                            f"{each.name} of {twin_id}, but a prediction reaches every member and"
+                            f"{series.name} of {twin_id}, but a prediction reaches every member and"
                             " cannot be erased; pass public=True if that is meant"
                         )
                         raise LedgerError(Code.SERIES_IS_PRIVATE, detail)

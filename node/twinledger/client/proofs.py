@@ -407,7 +407,7 @@ def _only_requested_parts(claim: Any, twins: Sequence[pb.TwinPart]) -> bool:
 
 
 def _same_series(claim: Any, series: str) -> bool:
-    keys = [each.leaf.key for each in claim.state.twin.leaves]
+    keys = [leaf.leaf.key for leaf in claim.state.twin.leaves]
     return keys == [f"private/telemetry/{series}".encode()]
 
 
@@ -437,7 +437,7 @@ _MATCHES: dict[tuple[str, str], Callable[[Any, Any], bool]] = {
     ("transaction", "transaction_id"): lambda claim, asked: (
         transaction_id(signed_transactions.split(claim.transaction).body) == asked
     ),
-    ("state", "keys"): lambda claim, keys: [each.key for each in claim.values] == keys,
+    ("state", "keys"): lambda claim, keys: [value.key for value in claim.values] == keys,
     ("parts", "twins"): _only_requested_parts,
     # The code that reads the receipts checks the twin and the versions.
     ("updates", "twin_id"): _anything,
@@ -472,10 +472,10 @@ async def prove_approval(
     """
     proven = [await prove(state([approval_key(question.fields["number"])]))]
     ids = approvals.transaction_ids(approvals.record_of(proven[0].proven))
-    proven += [await prove(transaction(each)) for each in ids]
-    if len(raw := approvals.encode_approval([each.raw for each in proven])) > MAX_BYTES:
+    proven += [await prove(transaction(identifier)) for identifier in ids]
+    if len(raw := approvals.encode_approval([proof.raw for proof in proven])) > MAX_BYTES:
         raise LedgerError(Code.PROOF_TOO_LARGE, f"it would have more than {MAX_BYTES} bytes")
-    return Proof(raw, approvals.check_approval([each.proven for each in proven]))
+    return Proof(raw, approvals.check_approval([proof.proven for proof in proven]))
 
 
 async def prove_trace(question: Question, prove: Callable[[Question], Awaitable[Proof]]) -> Proof:
@@ -487,11 +487,13 @@ async def prove_trace(question: Question, prove: Callable[[Question], Awaitable[
     start_id = question.fields["twin_id"]
     start = await prove(twin(start_id, at=question.fields["height"]))
     height = start.proven.claim.header.height
-    proven, size = [start], len(start.raw)
+    proven = [start]
+    size = len(start.raw)
     queue = sorted(set(traces.targets(start.proven)) - {start_id})
     known = {start_id, *queue}
     while queue and len(known) <= traces.TWINS_MAX and size <= MAX_BYTES:
-        batch, queue = queue[:_CALLS_AT_ONCE], queue[_CALLS_AT_ONCE:]
+        batch = queue[:_CALLS_AT_ONCE]
+        queue = queue[_CALLS_AT_ONCE:]
         calls = (prove(twin(each, at=height)) for each in batch)
         for proof in await asyncio.gather(*calls, return_exceptions=True):
             if isinstance(proof, BaseException):

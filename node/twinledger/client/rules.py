@@ -150,8 +150,10 @@ class RuleRegistry:
         self, rule: RuleSource, offer_to: Sequence[str], accept: bool, timeout_seconds: float | None
     ) -> tuple[AddedRule, Sequence[Operation]]:
         text = await _text_of(rule)
-        own_name, member = (await asyncio.to_thread(heading, text)).name, self._member()
-        name, offer = f"{member}/{own_name}", tuple(sorted(set(offer_to) - {member}))
+        own_name = (await asyncio.to_thread(heading, text)).name
+        member = self._member()
+        name = f"{member}/{own_name}"
+        offer = tuple(sorted(set(offer_to) - {member}))
         newest = await self._find(name, 0, timeout_seconds)
         is_open = newest and not newest.disabled and (newest.offered_to or ()) == offer
         standing = newest.definition if newest and is_open else None
@@ -160,9 +162,13 @@ class RuleRegistry:
         tree = read_definition(checked.definition)
         definition = tree.to_message()
         if newest and definition == standing:
-            version, added, was_accepted = newest.version, False, member in newest.accepted_by
+            version = newest.version
+            added = False
+            was_accepted = member in newest.accepted_by
         else:
-            version, added, was_accepted = newest.version + 1 if newest else 1, True, False
+            version = newest.version + 1 if newest else 1
+            added = True
+            was_accepted = False
         changes = [operations.add_rule(definition, version, offer_to=offer)] if added else []
         if accept and not was_accepted:  # its own author has written that line
             needs_no_grant = definition.second.writes_without_grant
@@ -172,7 +178,8 @@ class RuleRegistry:
             warn(await self.pitfalls(rule_id))
         elif not changes:
             warn(rule_checking.as_findings(rule_id, checked.pitfalls))
-        accepted, offered_to = accept or was_accepted, offer if tree.creates else None
+        accepted = accept or was_accepted
+        offered_to = offer if tree.creates else None
         return AddedRule(rule_id, checked, offered_to, added, accepted, None), changes
 
     async def accept(
@@ -295,10 +302,12 @@ class RuleRegistry:
         Raises:
             LedgerError: RULE_NOT_DUE, TWIN_NOT_FOUND or ACCESS_DENIED among others.
         """
-        operation, seconds = operations.trigger_rule(self.full_name(name), twin_id), timeout_seconds
+        operation = operations.trigger_rule(self.full_name(name), twin_id)
+        seconds = timeout_seconds
         read = partial(self._binding, operation.trigger_rule.rule, twin_id, seconds)
         await require_feature(self._session, Feature.TRIGGERS, seconds)
-        rule, receipts = await read(), list[TransactionReceipt]()
+        rule = await read()
+        receipts = list[TransactionReceipt]()
         untried = rule.progress.failed if rule.progress and rule.progress.finished else 0
         try:
             while True:
@@ -387,7 +396,8 @@ class RuleRegistry:
         It examines the first ten twins of a model. The version need not be added yet.
         """
         twins = await sampled_twins(self._reads, definition, self._member(), timeout_seconds)
-        name, now_us = version_name(*self._split(version)), self._session.time.now_us
+        name = version_name(*self._split(version))
+        now_us = self._session.time.now_us
         policy_of = partial(visible_policy, self._reads, timeout_seconds=timeout_seconds)
         missing = await missing_rights(twins, name, definition, policy_of, now_us)
         return RuleRights(tuple(twin.id for twin in twins), tuple(missing))

@@ -104,7 +104,7 @@ class Samples:
 
     def to_json(self) -> Any:
         """Returns its JSON form, the two columns, and `gaps` if it has any."""
-        gaps = {"gaps": [each.to_json() for each in self.gaps]} if self.gaps else {}
+        gaps = {"gaps": [gap.to_json() for gap in self.gaps]} if self.gaps else {}
         return {"times_us": self.times_us, "values": [*map(value_to_json, self.values)], **gaps}
 
     def to_frame(self) -> Any:
@@ -120,13 +120,13 @@ def frame_column(values: list[Any], index: Any = None) -> Any:
     """Returns values as a pandas Series. None is missing, and no int is rounded to a double."""
     import pandas as pd  # noqa: PLC0415
 
-    present = [each for each in values if each is not None]
+    present = [value for value in values if value is not None]
     dtype = None
     if present and all(type(each) is int for each in present):
         dtype = "int64" if len(present) == len(values) else "Int64"
     elif any(type(each) is int and abs(each) > _EXACT_AS_DOUBLE for each in present):
         dtype = "object"
-    values = [each.to_datetime() if isinstance(each, Timestamp) else each for each in values]
+    values = [value.to_datetime() if isinstance(value, Timestamp) else value for value in values]
     return pd.Series(values, index=index, dtype=dtype)
 
 
@@ -162,7 +162,7 @@ def _plain_values(values: list[Any]) -> bool:
     types = set(map(type, values))
     if not (types and types <= _NUMBERS):
         return False
-    ints = [each for each in values if type(each) is int] if int in types else [0]
+    ints = [value for value in values if type(value) is int] if int in types else [0]
     if min(ints) not in _INTS or max(ints) not in _INTS:
         return False
     return bool(sum(map(abs, values)) <= SAMPLE_MAGNITUDE_MAX)  # false with a NaN
@@ -237,7 +237,8 @@ def samples_by_series(samples: Mapping[str, Pairs]) -> dict[str, Samples]:
 def _from_pairs(pairs: Iterable[Any]) -> Samples:
     rows = list(pairs)
     try:
-        times, values = [time for time, _ in rows], [value for _, value in rows]
+        times = [time for time, _ in rows]
+        values = [value for _, value in rows]
     except TypeError, ValueError:
         detail = "expected pairs of a time and a value, or Samples(times, values)"
         raise LedgerError(Code.BAD_REQUEST, detail) from None
@@ -256,10 +257,10 @@ def in_order_of_time(samples: Samples) -> Samples:
 def are_batches_of_one_hour(columns: Iterable[Samples]) -> bool:
     """Returns whether all have samples of the same hour, and `cut_into_batches` would cut none."""
     hours = set[int]()
-    for each in columns:
-        times_us = each.times_us
+    for samples in columns:
+        times_us = samples.times_us
         if len(times_us) != 1:
-            if not (times_us and times_us == sorted(times_us) and _column_name(each.values)):
+            if not (times_us and times_us == sorted(times_us) and _column_name(samples.values)):
                 return False
             hours.add(times_us[-1] // HOUR_US)
         hours.add(times_us[0] // HOUR_US)
@@ -295,7 +296,7 @@ def _column_name(values: list[Any]) -> str | None:
     if types == _DOUBLES:
         return "doubles"
     if types == _NUMBERS:
-        ints = [each for each in values if type(each) is int]
+        ints = [value for value in values if type(value) is int]
         return "doubles" if max(map(abs, ints)) <= _EXACT_AS_DOUBLE else None
     if types.isdisjoint(_NUMBERS):
         return "values"

@@ -91,10 +91,11 @@ class SeriesReader:
 
     async def hours(self, from_us: int, to_us: int) -> AsyncGenerator[Totals]:
         """Yields the totals of each hour."""
-        completed, query = None, (self.reads, self.twin_id, self.series, from_us, to_us)
+        completed = None
+        query = (self.reads, self.twin_id, self.series, from_us, to_us)
         async for hours in filled_hours.every_hour(*query):
             if hours[0].from_us == from_us:
-                private = await self._private(is_empty=not any(each.count for each in hours))
+                private = await self._private(is_empty=not any(totals.count for totals in hours))
                 completed = await private.by_hour(from_us, to_us) if private else None
             for hour in map(completed, hours) if completed else hours:
                 yield hour
@@ -144,7 +145,8 @@ async def watch_with_segments(
     transactions, and repeat the cursor that the watch has reached.
     """
     segments: watching.SegmentWatch | None = None
-    updates, held = reads.watch(twin_ids, prefix, after, segments=True), None
+    updates = reads.watch(twin_ids, prefix, after, segments=True)
+    held = None
     reached: Cursor | None = None
     async with aclosing(updates), AsyncExitStack() as stack:
         while update := await (
@@ -167,10 +169,10 @@ async def watch_with_segments(
                     segments = watching.SegmentWatch(session, reads, twin_ids, prefix)
                     stack.push_async_callback(segments.late.aclose)
                 own = replace(update, cursor=Cursor(update.origin.height, update.origin.index))
-                async for each in segments.updates(streams.before_its_transaction(own)):
+                async for twin_update in segments.updates(streams.before_its_transaction(own)):
                     if held:
                         yield held
-                    held = each
+                    held = twin_update
             cursor, origin = update.cursor, update.origin
             is_last = (cursor.height, cursor.index) == (origin.height, origin.index)
             reached = cursor if is_last else None

@@ -14,7 +14,8 @@ _IMPORT: Final = re.compile(r"from (\S+) import [(\s]*(\w+)")
 
 def lazy_names(variables: dict[str, Any]) -> tuple[list[str], Callable[[str], Any]]:
     """Returns `__all__` and `__getattr__` for the module that has these global variables."""
-    own, stub = variables["__name__"], Path(variables["__file__"]).with_suffix(".pyi")
+    own = variables["__name__"]
+    stub = Path(variables["__file__"]).with_suffix(".pyi")
     homes = {name: home for home, name in _IMPORT.findall(stub.read_text("utf-8"))}
 
     def load(name: str) -> Any:

@@ -321,7 +321,8 @@ class TwinSeries:
 
         They are fetched as needed, so not all at one height. Empty ones are proven too.
         """
-        from_us, to_us = microseconds(start), microseconds(end)
+        from_us = microseconds(start)
+        to_us = microseconds(end)
         async for hour in self._series(twin_id, series, partial).hours(from_us, to_us):
             yield hour
 

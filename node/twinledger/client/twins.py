@@ -404,7 +404,8 @@ class Twins(TwinSeries):
         """
         if model is not None:
             model = await self._writer.planner.resolver.of_new_twin(model)
-        parser, values = parsing.Parser(self._writer, twin_id, model), {}
+        parser = parsing.Parser(self._writer, twin_id, model)
+        values = {}
         for name, text in texts.items():
             path = name if slot is Slot.RELATIONSHIP else escape_path(name)
             if slot is Slot.SERIES:
@@ -485,7 +486,8 @@ class Twins(TwinSeries):
                 self.get(twin_id, at=at, device_time=device_time, timeout_seconds=timeout_seconds)
             )
 
-        first, second = await state(before), await state(after)
+        first = await state(before)
+        second = await state(after)
         return TwinDiff(twin_id, first, second, differences(first, second))
 
     def list(

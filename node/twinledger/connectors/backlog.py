@@ -71,16 +71,19 @@ class Backlog:
 
         If the needs of the rules are unknown, every twin is paced.
         """
-        paused, oldest = self._turns.paused(), list[Row]()
+        paused = self._turns.paused()
+        oldest = list[Row]()
         self._taken, self._compared = [], set()
         if not self._line:
             oldest = self._store.oldest(_ROUND_ROWS_MAX, _ROUND_BYTES_MAX, paused, due_id)
-            was_paced, self._paced = bool(self._paced), set()
+            was_paced = bool(self._paced)
+            self._paced = set()
             if _is_full(len(oldest), sum(row.size for row in oldest)):
                 self._span = len(oldest)
             elif not (was_paced and oldest and oldest[-1].id - oldest[0].id >= self._span):
                 return oldest, False
-            self._oldest, self._line_id = Counter(row.subject for row in oldest), due_id
+            self._oldest = Counter(row.subject for row in oldest)
+            self._line_id = due_id
         has_needs = needs is None or bool(needs)
         waiting = self._waiting(paused) if oldest or has_needs else []
         hurried = self._pace(waiting, needs) if has_needs else set()
@@ -94,9 +97,10 @@ class Backlog:
         rows += self._of_line(max(_ROUND_ROWS_MAX - len(rows), _ROUND_ROWS_MAX // 2), paused)
         others = (it for it in self._turns.recorded if not it.startswith(Kind.SAMPLE))
         urgent = [
-            it
-            for it in others
-            if it not in paused and (it.startswith(Kind.ANSWER) or twin_of(it) not in self._paced)
+            other
+            for other in others
+            if other not in paused
+            and (other.startswith(Kind.ANSWER) or twin_of(other) not in self._paced)
         ]
         return in_order(rows + self._shares(urgent, due_id)), True
 
@@ -109,7 +113,8 @@ class Backlog:
 
     def _waiting(self, paused: set[str]) -> list[str]:
         """Returns the subjects that may have rows: first the known, then by their oldest row."""
-        known, listed = self._turns.recorded, self._store.subjects(SUBJECTS_MAX)
+        known = self._turns.recorded
+        listed = self._store.subjects(SUBJECTS_MAX)
         if len(listed) == SUBJECTS_MAX:  # invented subjects must not crowd out the known ones
             listed += known
         waiting = dict.fromkeys(it for it in [*self._oldest, *listed] if it not in paused)
@@ -117,7 +122,8 @@ class Backlog:
 
     def _pace(self, subjects: Iterable[str], needs: Needs | None) -> set[str]:
         """Notes the twins that stay paced, and returns those that must be in this round."""
-        now, hurried = time.monotonic(), set[str]()
+        now = time.monotonic()
+        hurried = set[str]()
         for subject in subjects:
             twin_id = twin_of(subject)
             kind, _, name = subject.removesuffix(f" of {twin_id}").partition(" ")
@@ -138,7 +144,8 @@ class Backlog:
 
     def _line_up(self, waiting: Sequence[str]) -> None:
         """Gives a turn to each twin that does not stay paced."""
-        known, by_twin = self._turns.recorded, dict[str, list[str]]()
+        known = self._turns.recorded
+        by_twin = dict[str, list[str]]()
         for subject in waiting:
             if (twin_id := twin_of(subject)) not in self._paced:
                 by_twin.setdefault(twin_id, []).append(subject)
@@ -154,7 +161,8 @@ class Backlog:
 
     def _shares(self, known: Sequence[str], due_id: int) -> list[Row]:
         """Returns the rows that some subjects get if all known ones share a round equally."""
-        count, total = len(known), max(len(self._turns.recorded), 1)
+        count = len(known)
+        total = max(len(self._turns.recorded), 1)
         limits = _ROUND_ROWS_MAX * count // total, _ROUND_BYTES_MAX
         return self._store.shares(*limits, known, due_id)
 
@@ -165,7 +173,7 @@ class Backlog:
         first_id = min(row.id for row in firsts)
         last_id = min(first_id + self._span - 1, due_id)
         arrivals = self._store.between(first_id, last_id, _ROUND_BYTES_MAX)
-        known = [it for it in subjects if it in self._turns.recorded]
+        known = [subject for subject in subjects if subject in self._turns.recorded]
         rows = [row for row in arrivals if row.subject in chosen] + self._shares(known, due_id)
         leading = {it for it in known if it.startswith(Kind.SAMPLE)}
         return self._in_step(self._without_overtaking(in_order(rows), known), leading, due_id)
@@ -179,7 +187,8 @@ class Backlog:
         return [row for row in rows if row.id < ends.get(row.twin, math.inf)]
 
     def _of_line(self, count_max: int, paused: set[str]) -> list[Row]:
-        rows, size = list[Row](), 0
+        rows = list[Row]()
+        size = 0
         while self._line and len(rows) < count_max and size < _ROUND_BYTES_MAX:
             self._taken.append(turn := self._line.popleft())
             rows += (own := self._of_turn([it for it in turn if it not in paused]))
@@ -197,7 +206,7 @@ class Backlog:
         if not series[1:]:
             return rows
         # A new series may be invented, so it holds back no known one.
-        leading = {it for it in series if it in self._turns.recorded} or {*series}
+        leading = {name for name in series if name in self._turns.recorded} or {*series}
         return self._in_step(rows, leading, self._line_id)
 
     def _in_step(self, rows: list[Row], leading: set[str], last_id: int) -> list[Row]:

@@ -75,7 +75,8 @@ class RowCourier(Courier):
         self._problems = problems
         self._one_by_one = one_by_one
         self._turns = Turns(one_by_one)
-        self._is_untyped, self._screening = is_untyped, Screening()
+        self._is_untyped = is_untyped
+        self._screening = Screening()
         self._log_once = lru_cache(_LOGGED_MAX)(partial(_logger.warning, "%s"))
         self._is_searching = False
         """Whether the rest of this group is simulated before it is sent."""
@@ -230,7 +231,8 @@ class RowCourier(Courier):
 
     async def _fitted(self, rows: list[Row]) -> list[Row]:
         """Fits the rows that have a unit or no type, and sets aside those for which that fails."""
-        models, results = self._writer.planner.models, {row.id: row for row in rows}
+        models = self._writer.planner.models
+        results = {row.id: row for row in rows}
         subjects = [(own, self._is_untyped(own[0])) for own in by_subject(rows).values()]
         if twin_ids := {own[0].twin for own, it in subjects if await self._needs_look(own, it)}:
             await models.look_up(twin_ids, None, is_thorough=False)
@@ -241,7 +243,8 @@ class RowCourier(Courier):
 
     async def _needs_look(self, rows: list[Row], is_untyped: bool) -> bool:
         """Returns whether a subject's values depend on a model that a migration may have ended."""
-        models, first = self._writer.planner.models, rows[0]
+        models = self._writer.planner.models
+        first = rows[0]
         if (hint := models.hints.get(first.twin)) is None:
             return is_untyped
         if not any(row.unit for row in rows):
@@ -254,13 +257,15 @@ class RowCourier(Courier):
     async def _fit_subject(
         self, rows: list[Row], by_id: dict[int, Row], *, is_untyped: bool
     ) -> None:
-        failed, reason = [], None
+        failed = []
+        reason = None
         try:
             model = await model_to_fit(self._writer.planner.models, rows)
         except LedgerError as error:
             if error.code not in (Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
                 raise
-            failed, reason = [row for row in rows if row.unit], error
+            failed = [row for row in rows if row.unit]
+            reason = error
         else:
             for row in rows:
                 try:
@@ -274,7 +279,8 @@ class RowCourier(Courier):
     async def _without_invalid(self, rows: list[Row], limits: Limits, now_us: int) -> list[Row]:
         """Sets aside the rows that this ledger's limits or time rule out; returns the others."""
         invalid: dict[tuple[str, Code], tuple[LedgerError, list[Row]]] = {}
-        checked, others = set[tuple[str, str]](), []
+        checked = set[tuple[str, str]]()
+        others = []
         for row in rows:
             try:
                 _check(row, limits, now_us, is_first=(row.kind, row.name) not in checked)
@@ -319,7 +325,8 @@ def _loads(
     samples = [row for row in rows if row.kind == Kind.SAMPLE]
     for each in _without_repetition(samples) if one_by_one else [samples]:
         yield from packed(stretches(map(run_of, by_subject(each).values()), limits), limits)
-    rest, items = [row for row in rows if row.kind != Kind.SAMPLE], []
+    rest = [row for row in rows if row.kind != Kind.SAMPLE]
+    items = []
     for row in _in_order_of_time(rest) if unless_late else rest:
         operation = row.operation(unless_late=unless_late)
         subject = "" if row.kind == Kind.ANSWER else row.subject  # each answer stands on its own

@@ -161,7 +161,7 @@ class Delivery(RowCourier):
                 pending = await self._on_disk(self._store.pending)
                 if pending or courier.runs:
                     raise
-                await self._hold([row for it in courier.put_off() for row in it.sources], error)
+                await self._hold([row for run in courier.put_off() for row in run.sources], error)
 
     async def _commit_segment(
         self, runs: Sequence[Run], plan: WritePlan, lifetimes: Iterator[float]

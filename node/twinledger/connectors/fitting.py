@@ -29,7 +29,8 @@ async def model_to_fit(models: TwinModels, rows: Sequence[Row]) -> ResolvedModel
     """
     first = rows[0]
     if not any(row.unit for row in rows):
-        hint, values = models.hints.get(first.twin, ""), (decode(row.value) for row in rows)
+        hint = models.hints.get(first.twin, "")
+        values = (decode(row.value) for row in rows)
         if await models.seem_to_fit(hint, SLOTS[first.kind], first.name, values):
             return None
     return await models.of_twin(first.twin, age_seconds=_REMEMBER_SECONDS)
@@ -45,7 +46,8 @@ def fitted(row: Row, model: ResolvedModel | None, *, is_untyped: bool) -> Row:
         if row.unit == NUMBER_OR_TEXT:
             raise LedgerError(Code.NUMBER_AMBIGUOUS)
         return row
-    slot, value = SLOTS[row.kind], decode(row.value)
+    slot = SLOTS[row.kind]
+    value = decode(row.value)
     if row.unit == NUMBER_OR_TEXT:
         with suppress_codes(Code.MODEL_VIOLATION):
             value = model.fit(slot, row.name, value, text=str(value))

@@ -101,7 +101,8 @@ async def _is_in_history(ledger: Ledger, twin_id: str, pending: Pending, height:
     if twin.height < height:
         raise LedgerError(Code.HEIGHT_NOT_REACHED, f"{twin.height} of {height}")
     # Finds a version from before the signing. A withheld update proves nothing about its height.
-    before, after = 0, twin.version + 1
+    before = 0
+    after = twin.version + 1
     while after - before > 1:
         middle = (before + after) // 2
         update = await _update(ledger, twin_id, middle)

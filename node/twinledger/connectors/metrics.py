@@ -55,7 +55,7 @@ def _of_outbox(outbox: Outbox) -> Iterator[Metric]:
 def problems_metric(prefix: str, problems: Iterable[Problem]) -> Metric:
     """Counts open problems by their code."""
     metric = GaugeMetricFamily(f"{prefix}problems", "Open problems.", labels=["code"])
-    for code, count in Counter(each.code for each in problems).items():
+    for code, count in Counter(problem.code for problem in problems).items():
         metric.add_metric([str(code)], count)
     return metric
 

@@ -133,8 +133,12 @@ class Outbox:
         self._declared = declared_paths(public)
         self._consent = Consent(ignore_rules=ignore_rules, allow_implausible=allow_implausible)
         self.problems: Problems = Problems(on_problem)
-        self._path, self._profile, self._identity = Path(path), profile, identity
-        self._addresses, self._one_by_one, self._inherit_from = addresses, one_by_one, inherit_from
+        self._path = Path(path)
+        self._profile = profile
+        self._identity = identity
+        self._addresses = addresses
+        self._one_by_one = one_by_one
+        self._inherit_from = inherit_from
         self._max_bytes, self._max_age_seconds = max_bytes, max_age_seconds
         self._puts = deque[_Put]()
         self._due_at = 0.0
@@ -143,7 +147,8 @@ class Outbox:
         """The rows up to this one are sent without a break. Later ones are being collected."""
         self._is_hurried = False
         """Whether the next round begins at once."""
-        self._wake_writer, self._wake_sender = asyncio.Event(), asyncio.Event()
+        self._wake_writer = asyncio.Event()
+        self._wake_sender = asyncio.Event()
         self._progress = asyncio.Event()
         """Set and replaced after each round, and when the outbox stops."""
         self._stopped: LedgerError | None = _not_open()
@@ -246,13 +251,16 @@ class Outbox:
         new = sum(value is not None and key not in self._marks for key, value in encoded.items())
         if new and len(self._marks) + new > MARKS_MAX:
             raise LedgerError(Code.BAD_REQUEST, f"an outbox keeps at most {MARKS_MAX:,} marks")
-        items, stored = self._items_of(readings), asyncio.get_running_loop().create_future()
+        items = self._items_of(readings)
+        stored = asyncio.get_running_loop().create_future()
         self._puts.append(_Put(items, encoded, stored))
         self._wake_writer.set()
         await stored
 
     def _items_of(self, given: Iterable[Reading | Answer | Unusable]) -> Items:
-        rows, readers, messages = list[Row](), list[Privacy | None](), list[Unusable]()
+        rows = list[Row]()
+        readers = list[Privacy | None]()
+        messages = list[Unusable]()
         for each in given:
             if not isinstance(each, Unusable):
                 readers.append(privacy_of(each, self._privacy))
@@ -299,7 +307,7 @@ class Outbox:
 
     async def _read_messages_again(self) -> None:
         while messages := await self._on_disk(self._store.due_messages):
-            results = {number: self._items_again(each) for number, each in messages.items()}
+            results = {number: self._items_again(message) for number, message in messages.items()}
             await self._on_disk(self._store.replace_messages, results)
             self._note_arrival()
 
@@ -331,7 +339,8 @@ class Outbox:
 
     def _hurry(self, last_id: int) -> None:
         self._delivery.end_pauses()
-        self._due_id, self._is_hurried = max(self._due_id, last_id), True
+        self._due_id = max(self._due_id, last_id)
+        self._is_hurried = True
         self._wake_sender.set()
 
     async def _make_all_due(self) -> None:
@@ -368,13 +377,14 @@ class Outbox:
         Any reading may be rejected, so none is taken while nothing more can be set aside.
         """
         self._puts = deque(each for each in self._puts if not each.stored.done())
-        puts, count = [], 0
-        for each in self._puts:
-            rows, _, messages = each.items
+        puts = []
+        count = 0
+        for put in self._puts:
+            rows, _, messages = put.items
             is_full = room <= 0 or room_aside <= 0
             if ((rows or messages) and is_full) or count >= _COMMIT_ROWS_MAX:
                 break
-            puts.append(each)
+            puts.append(put)
             room -= sum(row.size for row in rows)
             room_aside -= sum(message.size for message in messages)
             count += len(rows) + len(messages)
@@ -383,8 +393,8 @@ class Outbox:
     async def _store_puts(self, puts: list[_Put]) -> None:
         marks = {key: value for each in puts for key, value in each.marks.items()}
         rows = [row for each in puts for row in each.items.rows]
-        readers = [it for each in puts for it in each.items.readers]
-        messages = [it for each in puts for it in each.items.unusable]
+        readers = [reader for each in puts for reader in each.items.readers]
+        messages = [unusable for each in puts for unusable in each.items.unusable]
         try:
             await self._on_disk(self._store.add, rows, marks, readers, messages)
         except LedgerError as error:
@@ -396,9 +406,9 @@ class Outbox:
                 self._marks.pop(key, None)
             else:
                 self._marks[key] = value
-        for each in puts:
-            if not each.stored.done():
-                each.stored.set_result(None)
+        for put in puts:
+            if not put.stored.done():
+                put.stored.set_result(None)
         self._note_arrival()
 
     def _note_arrival(self) -> None:
@@ -424,7 +434,8 @@ class Outbox:
 
     async def _send_due(self, ledger: Ledger) -> None:
         """Sends rounds until nothing is due, and reports if that takes long."""
-        begun_at, has_more = time.monotonic(), True
+        begun_at = time.monotonic()
+        has_more = True
         while has_more:
             if time.monotonic() >= self._due_at:
                 await self._make_all_due()
@@ -490,9 +501,9 @@ class Outbox:
                 self.problems.report(_OUTBOX, self._stopped)
         for other in self._tasks:
             other.cancel()
-        for each in self._puts:
-            if not each.stored.done():
-                each.stored.set_exception(self._stopped)
+        for put in self._puts:
+            if not put.stored.done():
+                put.stored.set_exception(self._stopped)
         self._announce_progress()
 
 

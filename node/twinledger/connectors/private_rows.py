@@ -61,7 +61,8 @@ class PrivateRows:
             await self._learn({row[1:3] for row in rows if row.kind == Kind.SAMPLE})
         if not table.series:
             return rows, {}
-        public, private = list[Row](), dict[Privacy, list[Row]]()
+        public = list[Row]()
+        private = dict[Privacy, list[Row]]()
         for row in rows:
             privacy = table.privacy_of(row)
             (public if privacy is None else private.setdefault(privacy, [])).append(row)
@@ -74,11 +75,9 @@ class PrivateRows:
 
     async def without_gone(self, rows: Sequence[Row], terms: KnownTerms) -> list[Row]:
         """Destroys those of some rows that are erased or have expired, and returns the others."""
-        gone, kept, erased = (
-            gone_periods(terms, {row[1:3] for row in rows}),
-            list[Row](),
-            list[Row](),
-        )
+        gone = gone_periods(terms, {row[1:3] for row in rows})
+        kept = list[Row]()
+        erased = list[Row]()
         for row in rows:
             is_gone = gone and any(row.time_us in each for each in gone.get(row[1:3], ()))
             (erased if is_gone else kept).append(row)
@@ -151,5 +150,11 @@ class PrivateRows:
 def gone_periods(terms: KnownTerms, series: Iterable[Series]) -> dict[Series, list[range]]:
     """Returns the erased and expired periods of those series that have any."""
     of_series = {it: terms.twins[it[0]].series[it[1]] for it in series}
-    periods = {each: each.gone(terms.time_us) for each in set(of_series.values())}
-    return {key: periods[each] for key, each in of_series.items() if periods[each]}
+    periods = {
+        series_terms: series_terms.gone(terms.time_us) for series_terms in set(of_series.values())
+    }
+    return {
+        key: periods[series_terms]
+        for key, series_terms in of_series.items()
+        if periods[series_terms]
+    }

@@ -61,7 +61,7 @@ class PrivateTable:
     def privacy_of(self, row: Row) -> Privacy | None:
         """Returns the readers with which a row was queued; None unless it is private."""
         entry = self.series.get(row[1:3]) if row.kind == Kind.SAMPLE else None
-        return entry and next(it for after, it in reversed(entry.spans) if row.id > after)
+        return entry and next(privacy for after, privacy in reversed(entry.spans) if row.id > after)
 
     def note(self, series: Series, privacy: Privacy, after_id: int) -> None:
         """Notes the readers of the rows above an id. A series' first hold for its earlier rows."""
@@ -87,7 +87,7 @@ class PrivateTable:
             self._put(series, entry.id, [(0, entry.spans[-1][1])])
 
     def _put(self, series: Series, number: int | None, spans: list[tuple[int, Privacy]]) -> None:
-        text = json.dumps([(after, it.readers, it.keep_days) for after, it in spans])
+        text = json.dumps([(after, privacy.readers, privacy.keep_days) for after, privacy in spans])
         put = "INSERT OR REPLACE INTO private VALUES (?, ?, ?, ?)"
         cursor = self._database.execute(put, (number, *series, text))
         self.series[series] = _Entry(cursor.lastrowid or 0, spans)

@@ -71,7 +71,7 @@ class Problems:
     @property
     def open(self) -> tuple[Problem, ...]:
         """The problems that have not ended, with their counts."""
-        return tuple(each for codes in self._open.values() for each, _ in codes.values())
+        return tuple(problem for codes in self._open.values() for problem, _ in codes.values())
 
     def report(self, subject: str, error: LedgerError, count: int = 1) -> None:
         """Reports a new problem, or counts a known one and updates its message."""

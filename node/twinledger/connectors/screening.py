@@ -51,7 +51,9 @@ class Screening:
             rows = [row for row in rows if row.kind == Kind.PROPERTY or row.unit]
         if not (absent := {row.twin for row in rows}):
             return []
-        first, last, left = min(absent), max(absent), _LISTED_PER_TWIN * len(absent)
+        first = min(absent)
+        last = max(absent)
+        left = _LISTED_PER_TWIN * len(absent)
         listing = ledger.twins.summaries(after=first[:-1])
         async with aclosing(listing) as twins:
             async for twin in twins:
@@ -82,7 +84,8 @@ class Screening:
         self, ledger: Ledger, rows: Sequence[Row], twins: dict[str, Twin]
     ) -> dict[str, LedgerError]:
         """Does the same for properties of one twin, which it adds to `twins`."""
-        reasons, private = {}, await ledger.content.private_paths(rows[0].twin)
+        reasons = {}
+        private = await ledger.content.private_paths(rows[0].twin)
         public = await self._public(ledger, rows[0].twin, twins)
         for row in rows:
             if any(overlap(f"reported/{row.name}", path) for path in private):
@@ -106,5 +109,8 @@ class Screening:
         """Asks every time: once a property is hidden, nothing shows that it became private."""
         with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED, Code.BAD_POLICY_PATH):
             decisions = (await ledger.access.explain(row.twin, f"reported/{row.name}")).decisions
-            return any(each.permission is Permission.READ and each.allowed for each in decisions)
+            return any(
+                decision.permission is Permission.READ and decision.allowed
+                for decision in decisions
+            )
         return False

@@ -182,7 +182,9 @@ def _status(database: sqlite3.Connection) -> Status:
     stored = json.loads(state["problems"])
     state["problems"] = tuple(Problem(**it | {"code": code_named(it["code"])}) for it in stored)
     state["rejected_bytes"] += state.get("unusable_bytes", 0)  # versions 1 and 2 have no messages
-    return Status(**{each.name: state[each.name] for each in fields(Status) if each.name in state})
+    return Status(
+        **{field.name: state[field.name] for field in fields(Status) if field.name in state}
+    )
 
 
 def _ids(rows: Sequence[Row]) -> str:
@@ -219,7 +221,8 @@ class Store:
                 _protect_log(path.resolve())
             self._database = stack.enter_context(closing(_connect(path)))
             self.private: PrivateTable = PrivateTable(self._database)
-            self._unusable, self._series_max = UnusableTable(self._database), _SERIES_KEPT
+            self._unusable = UnusableTable(self._database)
+            self._series_max = _SERIES_KEPT
             self._prepare(chain_id, identity, inherit_from)
             with self._step() as execute:
                 execute(
@@ -235,8 +238,8 @@ class Store:
             execute("PRAGMA journal_mode = WAL")
             self._database.executescript(_SCHEMA)
             execute("INSERT INTO state (chain_id, identity) VALUES (?, ?)", (chain_id, identity))
-            for each in FORMAT.migrations:
-                each.run(self._database, lambda _done, _total: None)
+            for migration in FORMAT.migrations:
+                migration.run(self._database, lambda _done, _total: None)
             _write_version(self._database, FORMAT.version)
             execute("COMMIT")
         version = _read_version(self._database, self._path)
@@ -304,7 +307,8 @@ class Store:
         if self.private.series or any(readers):
             self._note_readers([(rows[at], readers[at] if readers else None) for at in kept])
         execute("DELETE FROM seen WHERE id <= (SELECT max(id) FROM seen) - ?", (SEEN_MAX,))
-        size, count = sum(each[-1] for each in new), len(new)
+        size = sum(each[-1] for each in new)
+        count = len(new)
         self._count(accepted=count, waiting=count, waiting_bytes=size, repeats=len(rows) - count)
 
     def due_messages(self) -> dict[int, Unusable]:
@@ -325,7 +329,9 @@ class Store:
             self.status = _status(self._database)
 
     def _note_readers(self, newest: Sequence[tuple[Row, Privacy | None]]) -> None:
-        known, first, private = self.private.series, [], []
+        known = self.private.series
+        first = []
+        private = []
         for after_id, (row, privacy) in enumerate(newest, self.last_id() - len(newest)):
             if row.kind == Kind.SAMPLE and (privacy or row[1:3] in known):
                 first += [] if row[1:3] in known else [row[1:3]]
@@ -436,7 +442,8 @@ class Store:
         self, count_max: int, bytes_max: int, subjects: Collection[str], last_id: int
     ) -> list[Row]:
         """Returns the oldest rows of each subject: an equal share, or one, while there is room."""
-        rows, count = list[Row](), max(len(subjects), 1)
+        rows = list[Row]()
+        count = max(len(subjects), 1)
         share = 1 + count_max // count, bytes_max // count
         for subject in subjects:
             rows += (own := self._first(f"{_SUBJECT} = ?", subject, last_id, *share))

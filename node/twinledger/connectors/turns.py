@@ -64,7 +64,7 @@ class Turns:
 
     def end_pauses(self) -> None:
         """Has the next round try the paused subjects too."""
-        self._pauses = {key: each._replace(ends_at=0) for key, each in self._pauses.items()}
+        self._pauses = {key: pause._replace(ends_at=0) for key, pause in self._pauses.items()}
 
     def strays(self, rows: Iterable[Row]) -> list[Row]:
         """Returns the rows of new subjects, if these are too many and some were just rejected."""
@@ -73,7 +73,8 @@ class Turns:
 
     def begin_round(self, rows: Sequence[Row], *, is_backlog: bool = False) -> list[Group]:
         """Returns the groups to send, in their order. Rows that are in none stay in the queue."""
-        is_calm, violating = not self.rejected, self._violating
+        is_calm = not self.rejected
+        violating = self._violating
         if is_calm and self._has_more_new:
             self._new_subjects_max *= 2
         elif not (is_calm and is_backlog):
@@ -88,7 +89,9 @@ class Turns:
         siblings = [each for each in waiting if _is_sample_of(subjects[each][0], tried)]
         for subject in {*waiting} - {*siblings[:_SIBLINGS_MAX]}:
             del subjects[subject]
-        healthy, untried, suspects = list[Row](), list[Row](), list[Group]()
+        healthy = list[Row]()
+        untried = list[Row]()
+        suspects = list[Group]()
         watched: dict[str, list[Row]] = {}
         for subject, own in subjects.items():
             if own[0].kind == Kind.ANSWER or (self._one_by_one and own[0].kind == Kind.SAMPLE):
@@ -152,7 +155,9 @@ def in_step(rows: Sequence[Row], following: Iterable[Row]) -> list[Row]:
     firsts: dict[str, Row] = {}
     for row in in_order(following):
         firsts.setdefault(row.twin, row)
-    kept, held, begun = list[Row](), set[str](), set[str]()
+    kept = list[Row]()
+    held = set[str]()
+    begun = set[str]()
     for row in rows:
         if row.kind == Kind.SAMPLE and (first := firsts.get(row.twin)):
             is_same_row = row.time_us == first.time_us and row.name != first.name

@@ -189,15 +189,15 @@ class UnusableTable:
         overlapping = """DELETE FROM unusable WHERE id IN (SELECT message FROM unusable_series
             WHERE twin = ? AND name = ? AND last_us >= ? AND first_us <= ?)"""
         for series, ranges in gone.items():
-            periods = {(each[0], each[-1]) for each in ranges}
-            count += sum(execute(overlapping, (*series, *each)).rowcount for each in periods)
+            periods = {(span[0], span[-1]) for span in ranges}
+            count += sum(execute(overlapping, (*series, *period)).rowcount for period in periods)
             earlier = {*map(tuple, json.loads(applied.get(numbers[series], "[]")))}
             if periods != earlier:
                 new_periods |= periods - earlier
                 put = "INSERT OR REPLACE INTO applied_erasures VALUES (?, ?)"
                 execute(put, (numbers[series], json.dumps(sorted(periods))))
         unknown = "DELETE FROM unusable WHERE NOT has_series AND time_us BETWEEN ? AND ?"
-        return count + sum(execute(unknown, each).rowcount for each in new_periods)
+        return count + sum(execute(unknown, period).rowcount for period in new_periods)
 
 
 def _stored(twin: str, name: str) -> Series:

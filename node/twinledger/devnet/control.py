@@ -136,7 +136,8 @@ class Devnet:
         deadline = time.monotonic() + ready_seconds
         while True:
             views = await view_nodes(self.layout)
-            wanted, late = select(views), time.monotonic() > deadline
+            wanted = select(views)
+            late = time.monotonic() > deadline
             if ready(wanted):
                 return views
             stopped = [view.entry for view in wanted if view.pid is None]

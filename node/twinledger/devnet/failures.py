@@ -20,7 +20,10 @@ def why_stopped(layout: Layout, node: NodeEntry, since_us: int) -> LedgerError:
     process = NodeProcess(layout.node_folder(node))
     if not process.folder.is_dir():
         gone = LedgerError(Code.DATA_MISSING, f"{process.folder} is gone")
-        code, sentence, advice, needs_replacement = gone.code, gone.message, gone.next_step, True
+        code = gone.code
+        sentence = gone.message
+        advice = gone.next_step
+        needs_replacement = True
     elif report := _report(process, since_us):
         code, sentence, advice, needs_replacement = report
         sentence += f" Its log is {process.log}."
@@ -56,6 +59,7 @@ def _report(process: NodeProcess, since_us: int) -> tuple[Code, str, str, bool] 
         with suppress(ValueError, KeyError, TypeError):  # most lines are no report
             line = json.loads(text)
             if datetime.fromisoformat(line["time"]).timestamp() * 1e6 >= since_us:
-                sentence, advice = str(line["sentence"]), str(line["next_step"])
+                sentence = str(line["sentence"])
+                advice = str(line["next_step"])
                 return Code(line["code"]), sentence, advice, line["needs_replacement"] is True
     return None

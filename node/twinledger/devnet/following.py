@@ -51,7 +51,7 @@ def with_node(layout: Layout, folder: Path) -> tuple[Layout, NodeEntry]:
 
 def with_running_nodes(layout: Layout) -> Layout:
     """Returns the layout with the nodes that somebody started by hand on the devnet's chain."""
-    for folder in [each.folder for each in running_nodes() if not each.deleted]:
+    for folder in [node.folder for node in running_nodes() if not node.deleted]:
         try:
             layout, _ = with_node(layout, folder)
         except LedgerError:
@@ -62,10 +62,10 @@ def with_running_nodes(layout: Layout) -> Layout:
 def nodes_on_chain(layout: Layout) -> dict[int, Path]:
     """Returns the folders of all nodes that run on the devnet's chain, by process id."""
     folders = {}
-    for each in running_nodes():
+    for node in running_nodes():
         try:
-            if not each.deleted and _chain_of(each.data_dir) == layout.chain_id:
-                folders[each.process.pid] = each.folder
+            if not node.deleted and _chain_of(node.data_dir) == layout.chain_id:
+                folders[node.process.pid] = node.folder
         except LedgerError:
             continue  # without a readable data folder it is about to exit
     return folders
@@ -78,7 +78,7 @@ def _chain_of(data_dir: Path) -> bytes:
 def newest_state(views: Sequence[NodeView]) -> ConsortiumState | None:
     """Returns the newest consortium that a node reports; None if no node answers."""
     states = [view.state for view in views if view.state is not None]
-    return max(states, key=lambda each: (each.consortium.epoch, each.height), default=None)
+    return max(states, key=lambda state: (state.consortium.epoch, state.height), default=None)
 
 
 def as_on_ledger(layout: Layout, views: Sequence[NodeView]) -> Layout:
@@ -87,7 +87,8 @@ def as_on_ledger(layout: Layout, views: Sequence[NodeView]) -> Layout:
     if state is None:
         return layout
     records = {str(node.node_id): node for _, node in state.consortium.peers}
-    nodes, retired = [], list(layout.retired)
+    nodes = []
+    retired = list(layout.retired)
     for node in layout.nodes:
         if record := records.get(node.name):
             seen = state.height if node.seen_height is None else node.seen_height

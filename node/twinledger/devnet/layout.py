@@ -107,7 +107,7 @@ class Layout:
 
     def node_of(self, member: str) -> NodeEntry:
         """Returns a member's node, or the first one if that member has none here."""
-        return next((each for each in self.nodes if each.member == member), self.nodes[0])
+        return next((node for node in self.nodes if node.member == member), self.nodes[0])
 
     def node_folder(self, node: NodeEntry) -> Path:
         """Returns the folder of a node."""

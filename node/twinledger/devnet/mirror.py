@@ -54,7 +54,7 @@ class MirrorProcess:
     def find(self) -> Process | None:
         """Returns its process; None when it is not running."""
         folder = self.folder.resolve()
-        return next((each for each, cwd in running_commands(_PROGRAM) if cwd == folder), None)
+        return next((process for process, cwd in running_commands(_PROGRAM) if cwd == folder), None)
 
     def url(self) -> str | None:
         """Returns the address of its explorer; None when it is not running."""

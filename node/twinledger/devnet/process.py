@@ -128,11 +128,13 @@ def _working_folder(process: psutil.Process) -> Path:
 
 
 def _node_run(process: psutil.Process) -> NodeRun | None:
-    pid, config = process.pid, _config_of(_arguments(process))
+    pid = process.pid
+    config = _config_of(_arguments(process))
     if config is None or (started := _start_of(pid)) is None:
         return None
     settings = Path(_working_folder(process), config).resolve()
-    folder, lock = settings.parent, _lock_of(process)
+    folder = settings.parent
+    lock = _lock_of(process)
     if lock is None:  # it is still starting, or the lock is deleted, which only /proc would show
         deleted = not platform.has_proc() and not settings.exists()
         return NodeRun(Process(pid, started), folder, folder / "data", deleted)
@@ -161,10 +163,12 @@ def _config_of(arguments: list[str]) -> str | None:
 def _lock_of(process: psutil.Process) -> Path | None:
     """Returns the lock of its data folder, which a node opens before the other files there."""
     if not platform.has_proc():
-        files = (Path(each.path) for each in sorted(process.open_files(), key=lambda it: it.fd))
+        files = (
+            Path(open_file.path) for open_file in sorted(process.open_files(), key=lambda it: it.fd)
+        )
         return next((file for file in files if file.name == "lock"), None)
     # psutil's open_files omits a deleted file, or takes a new one of that name for it.
-    for link in sorted(Path(f"/proc/{process.pid}/fd").iterdir(), key=lambda each: int(each.name)):
+    for link in sorted(Path(f"/proc/{process.pid}/fd").iterdir(), key=lambda path: int(path.name)):
         with suppress(FileNotFoundError):  # closed meanwhile
             if (file := link.readlink()).name.removesuffix(_DELETED) == "lock":
                 return file
@@ -214,8 +218,8 @@ class NodeProcess:
         if recorded := self._recorded():
             return recorded
         folder = self.folder.resolve()
-        runs = (each for each in running_nodes() if each.folder == folder and not each.deleted)
-        return next((each.process for each in runs), None)
+        runs = (node for node in running_nodes() if node.folder == folder and not node.deleted)
+        return next((run.process for run in runs), None)
 
     def _recorded(self) -> Process | None:
         try:
@@ -336,7 +340,8 @@ def _start_of(pid: int) -> str | None:
         # On Linux psutil adds the time of boot, which moves when the clock is set. Subtracting it
         # is exact only if it has not moved meanwhile.
         while True:
-            process, booted = psutil.Process(pid), psutil.boot_time()
+            process = psutil.Process(pid)
+            booted = psutil.boot_time()
             seconds = process.create_time() - (booted if platform.is_linux() else 0)
             if psutil.boot_time() == booted:
                 break

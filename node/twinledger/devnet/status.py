@@ -70,7 +70,8 @@ class NodeView:
 
 async def view_nodes(layout: Layout) -> list[NodeView]:
     """Asks all nodes concurrently; one that does not answer in time has no status."""
-    profile, tokens = layout.profile, ReadTokens(layout.identity(), layout.chain_id)
+    profile = layout.profile
+    tokens = ReadTokens(layout.identity(), layout.chain_id)
     return list(
         await asyncio.gather(*(_view(layout, profile, tokens, node) for node in layout.nodes))
     )
@@ -110,9 +111,9 @@ def _own_endpoints(process: NodeProcess) -> list[Endpoint]:
 
 def _endpoints(profile: Profile, entry: NodeEntry) -> list[Endpoint]:
     """Returns the configured endpoints, then the recorded ones; they differ during a move."""
-    recorded = [each for each in endpoints_of(profile) if each.node_id == entry.name]
-    configured = [replace(each, address=entry.client_address) for each in recorded]
-    return configured + [each for each in recorded if each not in configured]
+    recorded = [endpoint for endpoint in endpoints_of(profile) if endpoint.node_id == entry.name]
+    configured = [replace(endpoint, address=entry.client_address) for endpoint in recorded]
+    return configured + [endpoint for endpoint in recorded if endpoint not in configured]
 
 
 async def _ask_as_any(

@@ -65,7 +65,7 @@ async def refresh_profile(layout: Layout) -> bool:
         current = ledger.profile
     if current is None:
         return False
-    current = replace(current, nodes=tuple(_at_its_address(layout, it) for it in current.nodes))
+    current = replace(current, nodes=tuple(_at_its_address(layout, node) for node in current.nodes))
     if current.nodes == previous.nodes:
         return False
     if previous.first_node and not current.first_node:  # it has left; all still start at one node

@@ -1,4 +1,4 @@
-"""The steps from a refused feature to the newest protocol work as printed, and so does governance there."""
+"""The steps from a refused feature to a newer protocol work as printed, as does governance."""
 
 import json
 from collections.abc import Callable
@@ -19,7 +19,7 @@ RULE = 'rule hot for twin "pump-7" when heat > 90 then raise overheated\n'
 
 @pytest.fixture
 def access(start_devnet: Callable[..., Path]) -> tuple[object, ...]:
-    """Two nodes that could execute the newest protocol, on a ledger that is still under protocol 1."""
+    """Two present nodes, on a ledger that is still under protocol 1."""
     create(DEVNET, 2, protocol=1)
     return ("--devnet", start_devnet(2))
 

@@ -97,7 +97,8 @@ def compared(
         corrects=corrects,
         may_undo=may_undo,
     )
-    changes, conflicts = {}, {}
+    changes = {}
+    conflicts = {}
     for index, (clash, others) in clashes.items():
         if clash is Clash.CORRECTS:
             changes[index] = SampleChange(file.times_us[index], others[0], file.values[index])
@@ -109,7 +110,8 @@ def compared(
 
 def conflict_error(file: SampleFile, conflicts: Mapping[int, str]) -> LedgerError:
     """Returns the error that counts conflicts and shows the first."""
-    count, first = len({file.times_us[index] for index in conflicts}), min(conflicts)
+    count = len({file.times_us[index] for index in conflicts})
+    first = min(conflicts)
     detail = (
         f"{plural(count, 'time already has', 'times already have')} another value. Line"
         f" {file.lines[first]} of {file.name} has {_text(file.values[first])} for"

@@ -62,7 +62,8 @@ def samples_in(table: Table, mapping: TableMapping, series: str, twin: str) -> S
     """Reads a whole table. Raises for its first refused line, or if it has no samples."""
     if table.name == STANDARD_INPUT and NO_LINE_END in table.notes:
         table.notes.remove(NO_LINE_END)
-    samples, reader = SampleFile(table.name), reader_of(table, mapping, series)
+    samples = SampleFile(table.name)
+    reader = reader_of(table, mapping, series)
     runs = []
     for record in reader.records():
         match record:
@@ -95,11 +96,11 @@ def samples_in(table: Table, mapping: TableMapping, series: str, twin: str) -> S
 
 def _of_one_series(runs: list[SampleRun], name: str, wanted: tuple[str, str]) -> list[SampleRun]:
     """Returns the runs of a wanted twin and series if there are such, or else of the only one."""
-    names = {(each.twin, each.series) for each in runs}
+    names = {(run.twin, run.series) for run in runs}
     if wanted[0] and wanted not in names:
         wanted = next((each for each in names if _is_shortened_to(each, wanted)), wanted)
     if wanted[0] and wanted in names:
-        return [each for each in runs if (each.twin, each.series) == wanted]
+        return [run for run in runs if (run.twin, run.series) == wanted]
     if len(names) > 1:
         detail = f"{name} has {len(names):,} series; only an import takes more than one"
         raise LedgerError(Code.BAD_REQUEST, detail)
@@ -137,7 +138,8 @@ def _error_of(refusal: Refusal, table: Table) -> LedgerError:
             expected = "a time, a comma and a value"
         detail = f"expected {expected}, not {quoted(table.separator.join(refusal.cells))}"
     elif table.is_encoding_assumed and not refusal.detail.isascii():
-        code, detail = Code.BAD_REQUEST, f"not UTF-8, and in CP1252 {detail}"
+        code = Code.BAD_REQUEST
+        detail = f"not UTF-8, and in CP1252 {detail}"
     return LedgerError(code, f"{refusal.position}: {detail}")
 
 

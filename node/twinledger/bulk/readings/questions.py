@@ -27,10 +27,10 @@ def _with_own_advice(question: FileQuestion) -> FileQuestion:
     if named <= _KNOWN | {"text"} and not re.search(r"--text (?!or |reads )", advice):
         return question
     answers = [
-        " ".join(_typed(*it) for it in TableMapping.of(each.options).given().items())
-        + f" ({each.label})"
-        for each in question.answers
-        if each.options.keys() <= _KNOWN and None not in each.options.values()
+        " ".join(_typed(*it) for it in TableMapping.of(answer.options).given().items())
+        + f" ({answer.label})"
+        for answer in question.answers
+        if answer.options.keys() <= _KNOWN and None not in answer.options.values()
     ]
     answers = answers or [_typed(each, True) for each in sorted(named & _KNOWN)]
     advice = f"add {' or '.join(answers)}" if answers else "correct the file, or import it instead"
@@ -40,4 +40,4 @@ def _with_own_advice(question: FileQuestion) -> FileQuestion:
 def _typed(key: str, given: object) -> str:
     flag = f"--{key.replace('_', '-')}"
     values = given if isinstance(given, tuple) else [given]
-    return flag if given is True else " ".join(f"{flag} {argument(str(each))}" for each in values)
+    return flag if given is True else " ".join(f"{flag} {argument(str(value))}" for value in values)

@@ -66,7 +66,9 @@ class SeriesRecording:
         self, writer: Writer, twins: Twins, twin_id: str, series: str, terms: Terms
     ) -> None:
         self._writer, self._twins = writer, twins
-        self._twin_id, self._series, self._terms = twin_id, series, terms
+        self._twin_id = twin_id
+        self._series = series
+        self._terms = terms
         self._corrector = SeriesCorrector(
             writer.session, writer, writer.reads, twin_id, series, terms.correction_reason
         )
@@ -123,7 +125,9 @@ class SeriesRecording:
 
     async def _lacking(self, source: SampleSource, file: SampleFile) -> _Lacking:
         """Compares a file with the series. Raises IMPORT_CONFLICT, except in a dry run."""
-        terms, known, former = self._terms, Samples(), FormerSamples()
+        terms = self._terms
+        known = Samples()
+        former = FormerSamples()
         if not terms.force:
             # An interrupted import may have used another node.
             await self._writer.session.linearize(None)
@@ -173,7 +177,9 @@ class SeriesRecording:
         return transactions[0]
 
     async def _record_public(self, source: SampleSource, lacking: _Lacking) -> RecordedSeries:
-        terms, file, samples = self._terms, lacking.file, lacking.result.samples
+        terms = self._terms
+        file = lacking.file
+        samples = lacking.result.samples
         if samples and (lacking.changes or terms.dry_run):
             await self._check_whole(samples, lacking.changes)
         result = replace(lacking.result, corrected=await self._correct(lacking.changes))
@@ -236,7 +242,9 @@ class SeriesRecording:
         self, samples: Samples, changes: Sequence[SampleChange]
     ) -> list[list[Operation]]:
         """Takes all of a file through the rules, and returns the transactions of its samples."""
-        session, twin_id, terms = self._writer.session, self._twin_id, self._terms
+        session = self._writer.session
+        twin_id = self._twin_id
+        terms = self._terms
         ordered = await in_order_for_rules(session, twin_id, {self._series: samples}, None)
         parts = readings(ordered) if terms.one_by_one else [ordered]
         loads = [load for part in parts for load in pack({twin_id: part}, session.limits)]
@@ -278,7 +286,9 @@ def _account(error: RecordingError, lacking: _Lacking, left_us: Sequence[int]) -
     is_reordered = left_us != lacking.result.samples.times_us[-len(left_us) :]
     if is_reordered:
         indexes = sorted(indexes, key=file.times_us.__getitem__)
-    left, row, text = indexes[-len(left_us) :], refused_row(error), "."
+    left = indexes[-len(left_us) :]
+    row = refused_row(error)
+    text = "."
     if refused := [file.lines[i] for i in left if row and file.times_us[i] == row[1]]:
         text += f" That sample is in line {refused[0]}."
     text += f" It stopped at line {file.lines[left[0]]} of {file.name}."

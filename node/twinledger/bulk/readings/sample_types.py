@@ -88,7 +88,8 @@ def _modelled(source: SampleSource, model: ResolvedModel, series: str) -> Sample
         values: list[PropertyValue] = [*texts]
     else:
         file = source.usual()
-        texts, values = [""] * len(file.texts) if source.as_text else file.texts, file.values[:]
+        texts = [""] * len(file.texts) if source.as_text else file.texts
+        values = file.values[:]
     model_unit = model.unit_of(Slot.SERIES, series)
     for index, (line, text) in enumerate(zip(file.lines, texts, strict=True)):
         unit = file.units.get(line, "")

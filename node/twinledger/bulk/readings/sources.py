@@ -96,9 +96,11 @@ class SampleSource:
         """Loads a file; `-` is standard input. `options` are those of docs/tables.md, by name."""
         mapping = TableMapping.of(options or {})
         if str(path) == "-":
-            name, raw = STANDARD_INPUT, sys.stdin.buffer.read()
+            name = STANDARD_INPUT
+            raw = sys.stdin.buffer.read()
         else:
-            name, raw = str(path), read_file(Path(path), Code.BAD_REQUEST)
+            name = str(path)
+            raw = read_file(Path(path), Code.BAD_REQUEST)
         return cls(name, raw, mapping, series, as_text, default_zone=default_zone)
 
     def check(self) -> None:
@@ -210,7 +212,7 @@ class SampleSource:
             return fault
         if (cells := replace(self, as_text=True).plain) is None:
             return error  # there is a second fault
-        are_gaps = {each.lower() in GAPS_AMONG_NUMBERS for each in cells.texts}
+        are_gaps = {text.lower() in GAPS_AMONG_NUMBERS for text in cells.texts}
         if len(are_gaps) > 1:
             return error  # the plain rules may have stopped at a mere gap
         return LedgerError(fault.code, error.detail) if error.code is Code.BAD_REQUEST else fault
@@ -218,7 +220,8 @@ class SampleSource:
 
 def _plain_samples(name: str, raw: bytes, series: str, *, as_text: bool) -> SampleFile | None:
     """Reads a plain file. Another form gives None, a ValueError or a csv.Error."""
-    samples, unit = SampleFile(name), ""
+    samples = SampleFile(name)
+    unit = ""
     rows = csv.reader(io.StringIO(as_utf8(raw).decode(), newline=""), strict=True)
     for position, row in enumerate(filter(None, rows)):
         if position == 0 and not any(map(str.isdigit, row[0])):
@@ -238,7 +241,8 @@ def _plain_samples(name: str, raw: bytes, series: str, *, as_text: bool) -> Samp
         samples.lines.append(rows.line_num)
         samples.zoneless |= zoneless
         samples.has_small_times |= time_text.isdecimal() and time_us < _EARLIEST_BARE_US
-    words, samples.units = samples.words, dict.fromkeys(samples.lines if unit else (), unit)
+    words = samples.words
+    samples.units = dict.fromkeys(samples.lines if unit else (), unit)
     if words and samples.numerals:
         line = min(words)
         detail = f"{_quoted(words[line])} is not a number, but other values are"
@@ -257,7 +261,7 @@ def _is_more_than_a_word(text: str) -> bool:
 def _has_faulty_numbers(plain: SampleFile) -> bool:
     """Returns whether the words are measurements with a fault, such as "73,9" beside Bad."""
     words = plain.words.values()
-    numbers = [each for each in map(numeral_of, words) if each and not each.unit]
+    numbers = [numeral for numeral in map(numeral_of, words) if numeral and not numeral.unit]
     return any(map(SHEET_ERROR.fullmatch, words)) or 2 * len(numbers) >= len(words) > 0
 
 
@@ -265,7 +269,8 @@ def _is_refinement(table: SampleFile, plain: SampleFile) -> bool:
     """Returns whether both have the same samples, or the table has a type for a plain word."""
     if (table.times_us, table.values) == (plain.times_us, plain.values):
         return True
-    words, rows = plain.words, zip(table.lines, table.texts, table.values, strict=True)
+    words = plain.words
+    rows = zip(table.lines, table.texts, table.values, strict=True)
     return any(
         line in words and unwrapped(words[line]) == text != value != words[line]
         for line, text, value in rows

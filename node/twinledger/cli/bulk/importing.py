@@ -62,7 +62,7 @@ twinledger import logger.csv --twin pump-7 --correct --reason "recalibrated"
 @click.option("--dry-run", is_flag=True, help="Only show the plan.")
 @click.option(
     "--on-conflict",
-    type=click.Choice([each.value for each in OnConflict]),
+    type=click.Choice([conflict.value for conflict in OnConflict]),
     default=OnConflict.STOP.value,
     show_default=True,
     help="For another value at the same time or path: stop, skip it, or write it. Writing replaces"
@@ -191,10 +191,12 @@ def _plan(
 
     def plan_of(sources: Sequence[object], options: Options) -> ImportPlan:
         with progress_bar() as bar:
-            return connection.run(lambda it: it.imports.plan(*sources, progress=bar, **options))
+            return connection.run(
+                lambda ledger: ledger.imports.plan(*sources, progress=bar, **options)
+            )
 
     try:
-        plan = plan_of([sys.stdin.buffer if each == "-" else each for each in files], options)
+        plan = plan_of([sys.stdin.buffer if file == "-" else file for file in files], options)
     except FileAmbiguous as error:
         is_attended = sys.stdin.isatty() and sys.stdout.isatty() and not yes and is_for_people()
         if not (is_attended and stops.can_read_again(files) and interview.can_ask(error)):

@@ -24,7 +24,7 @@ from twinledger.core.ledger.untrusted import first_few, printable
 
 def can_ask(error: FileAmbiguous) -> bool:
     """Returns whether each file with questions begins with one that has answers."""
-    return all(each.questions[0].answers for each in error.inquiries if each.questions)
+    return all(inquiry.questions[0].answers for inquiry in error.inquiries if inquiry.questions)
 
 
 def interview(
@@ -32,7 +32,7 @@ def interview(
 ) -> list[Options]:
     """Returns the options of each file. Answers reach another file only if the user says so."""
     settled = [options] * len(files)
-    waiting = [index for index, each in enumerate(inquiries) if each.questions]
+    waiting = [index for index, inquiry in enumerate(inquiries) if inquiry.questions]
     while waiting:
         index = waiting.pop(0)
         own = options
@@ -77,9 +77,12 @@ def keep_answers(parts: Sequence[tuple[Sequence[str], Options]], save: Path | No
 def _settle(file: str, options: Options) -> Options:
     """Asks until the file can be imported. It is read again after each answer, to check that."""
     read = reader_of(file)
-    trial, rows = _trial(read, options), None
+    trial = _trial(read, options)
+    rows = None
     while trial.questions:
-        question = next((each for each in trial.questions if each.answers), None)
+        question = next(
+            (file_question for file_question in trial.questions if file_question.answers), None
+        )
         if question is None:
             error = ambiguity(trial.questions)
             error.inquiries = [inquire(read, options)]
@@ -90,7 +93,8 @@ def _settle(file: str, options: Options) -> Options:
         is_named = rows is not None and rows.file == question.file
         answered = _ask(question._replace(file="") if is_named else question).added_to(options)
         try:
-            trial, options = _trial(read, answered), answered
+            trial = _trial(read, answered)
+            options = answered
         except LedgerError as error:
             click.echo(printable(f"That does not work: {error.detail}"))
     return options
@@ -108,8 +112,8 @@ def _ask(question: FileQuestion) -> FileAnswer:
     click.echo("\n" + printable(str(short if is_covered else question)))
     answer, *others = answers = question.answers
     if others or not answer.blank:
-        for number, each in enumerate(answers, 1):
-            click.echo(f"  {number}  {printable(each.label)}  ({answer_words(each)})")
+        for number, file_answer in enumerate(answers, 1):
+            click.echo(f"  {number}  {printable(file_answer.label)}  ({answer_words(file_answer)})")
         click.echo("  0  stop")
         # Enter alone must not choose between two meanings.
         default = 1 if answer.is_safe or answer.blank else None

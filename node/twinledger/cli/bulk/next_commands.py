@@ -30,22 +30,23 @@ def import_command(files: Sequence[str], options: Options, *open_words: str) -> 
     }
     others = {key: it for key, it in {**typed, **options}.items() if key not in TABLE_OPTIONS}
     del others["files"]
-    of_tables, saved = TableMapping.among(options).given(), saved_mapping().given()
+    of_tables = TableMapping.among(options).given()
+    saved = saved_mapping().given()
     if "mapping" in options:
         saved = {}
     if saved.keys() <= of_tables.keys():
         of_tables = {key: it for key, it in of_tables.items() if saved.get(key) != it}
     else:  # no option takes a saved one back
         del others["mapping"]
-    paths = [f"./{each}" if each.startswith("-") and each != "-" else each for each in files]
+    paths = [f"./{file}" if file.startswith("-") and file != "-" else file for file in files]
     words = [*paths, *_words(of_tables), *open_words, *_words(others | {"json": wants_json()})]
     return " ".join([PROGRAM, "import", *map(_quoted, words)])
 
 
 def with_answers(options: Options, answers: Sequence[FileAnswer]) -> Options:
     """Returns options with some answers, whose blanks become placeholders."""
-    for each in answers:
-        options = each.filled(placeholder(each.blank)).added_to(options)
+    for answer in answers:
+        options = answer.filled(placeholder(answer.blank)).added_to(options)
     return options
 
 
@@ -56,7 +57,11 @@ def answer_words(answer: FileAnswer) -> str:
 
 
 def _flag(key: str) -> str:
-    return next(it.opts[0] for it in click.get_current_context().command.params if it.name == key)
+    return next(
+        parameter.opts[0]
+        for parameter in click.get_current_context().command.params
+        if parameter.name == key
+    )
 
 
 def _words(options: dict[str, Any]) -> Iterator[str]:

@@ -53,7 +53,8 @@ def stop_at_questions(error: FileAmbiguous, files: Sequence[str], options: Optio
         lines.append("The files need different options, so import them one after the other.")
         options = {**options, "save_mapping": None}
     for group in groups:
-        names, inquiry = [files[each] for each in sorted(group)], error.inquiries[group[0]]
+        names = [files[each] for each in sorted(group)]
+        inquiry = error.inquiries[group[0]]
         table_count = sum(bool(error.inquiries[each].questions) for each in group)
         commands += (own := [*_settling(names, inquiry, options)])
         lines += ["", *_question_lines(inquiry), *map(printable, inquiry.hints)]
@@ -78,9 +79,12 @@ def stop_at_questions(error: FileAmbiguous, files: Sequence[str], options: Optio
 def _next_step(inquiry: Inquiry, commands: Sequence[_Next]) -> str:
     step = "run the command that is right" if len(commands) > 1 else "run"
     for option in ("table", "sheet"):
-        if len({repr(with_answers({}, it).get(option)) for it in inquiry.solutions}) > 1:
+        if (
+            len({repr(with_answers({}, solution).get(option)) for solution in inquiry.solutions})
+            > 1
+        ):
             step = f"for each {option} that you want, run the command that is right"
-    if any(placeholder("")[:-1] in each.command for each in commands):
+    if any(placeholder("")[:-1] in command.command for command in commands):
         return f"replace each '{placeholder('...')}', and {step}"
     return step
 
@@ -126,8 +130,8 @@ def _fits(answer: FileAnswer, files: Sequence[str], options: Options) -> bool:
     of_tables = TableMapping.among(answer.options).without_sensor_renames().given()
     if can_read_again(files) and of_tables.keys() - {"gap", "label"}:
         try:
-            for each in files:
-                try_reading(reader_of(each), answer.added_to(options))
+            for file in files:
+                try_reading(reader_of(file), answer.added_to(options))
         except LedgerError:
             return False
     return True
@@ -139,11 +143,14 @@ def sharing_a_command(inquiries: Sequence[Inquiry], needs: Sequence[str]) -> lis
     An option applies to all tables of a command, so a table never gets an answer to a question
     that only another has. Models and graphs join the first command, since others may need them.
     """
-    alike, others = defaultdict[str, list[int]](list), list[int]()
-    has_sheet = any("sheet" in it.options for each in inquiries for it in each.questions)
-    for index, each in enumerate(inquiries):
-        is_affected = each.is_table or each.questions or has_sheet
-        has_own_start = any("start" in it.options for it in each.questions)
+    alike = defaultdict[str, list[int]](list)
+    others = list[int]()
+    has_sheet = any(
+        "sheet" in question.options for each in inquiries for question in each.questions
+    )
+    for index, inquiry in enumerate(inquiries):
+        is_affected = inquiry.is_table or inquiry.questions or has_sheet
+        has_own_start = any("start" in question.options for question in inquiry.questions)
         key = str(index) if has_own_start else needs[index]
         (alike[key] if is_affected else others).append(index)
     first, *rest = sorted(alike.values(), key=lambda it: bool(inquiries[it[0]].questions))
@@ -153,9 +160,10 @@ def sharing_a_command(inquiries: Sequence[Inquiry], needs: Sequence[str]) -> lis
 def _settling(files: Sequence[str], inquiry: Inquiry, options: Options) -> Iterator[_Next]:
     """Yields a command for each solution, or else one that leaves the choices open."""
     if inquiry.solutions:
-        yield from (_next(files, options, each) for each in inquiry.solutions)
+        yield from (_next(files, options, solution) for solution in inquiry.solutions)
         return
-    answers, open_words = list[FileAnswer](), list[str]()
+    answers = list[FileAnswer]()
+    open_words = list[str]()
     for number, question in enumerate(inquiry.questions, 1):
         if not (question.options or question.answers):
             return
@@ -169,15 +177,15 @@ def _settling(files: Sequence[str], inquiry: Inquiry, options: Options) -> Itera
 
 
 def _next(files: Sequence[str], options: Options, answers: Sequence[FileAnswer]) -> _Next:
-    choices = [it.label for it in answers if not (it.is_safe or it.is_mere_blank)]
+    choices = [answer.label for answer in answers if not (answer.is_safe or answer.is_mere_blank)]
     return _Next(files, choices, import_command(files, with_answers(options, answers)))
 
 
 def _command_lines(commands: Sequence[_Next]) -> Iterator[str]:
-    for each in commands:
-        if each.choices:
-            yield printable(f"  - {'; '.join(each.choices)}:")
-        yield f"    {each.command}"
+    for command in commands:
+        if command.choices:
+            yield printable(f"  - {'; '.join(command.choices)}:")
+        yield f"    {command.command}"
 
 
 def _question_lines(inquiry: Inquiry) -> Iterator[str]:
@@ -188,10 +196,10 @@ def _question_lines(inquiry: Inquiry) -> Iterator[str]:
     for number, question in enumerate(inquiry.questions, 1):
         yield printable(f"{number}. {question.text if question.file == file else question}")
         file = question.file
-        used = [each for solution in inquiry.solutions for each in solution]
-        if not all(each in used or each.is_mere_blank for each in question.answers):
-            for each in question.answers:
-                yield f"   - {printable(each.label)}: {answer_words(each)}"
+        used = [answer for solution in inquiry.solutions for answer in solution]
+        if not all(answer in used or answer.is_mere_blank for answer in question.answers):
+            for file_answer in question.answers:
+                yield f"   - {printable(file_answer.label)}: {answer_words(file_answer)}"
 
 
 def row_lines(first: FirstRows, questions: Sequence[FileQuestion]) -> Iterator[str]:
@@ -205,7 +213,7 @@ def row_lines(first: FirstRows, questions: Sequence[FileQuestion]) -> Iterator[s
     room = max(shutil.get_terminal_size().columns - 1, _CELL_WIDTH_MAX)
     widths = [max(map(cell_len, each)) for each in zip_longest(*rows, fillvalue="")]
     if first.width > 1 and sum(widths) + 3 * len(widths) > room:
-        widths = [min(each, _CELL_WIDTH_MAX) for each in widths]
+        widths = [min(width, _CELL_WIDTH_MAX) for width in widths]
     kept = [*range(len(widths))]
     asked = {0, 1, *(index + 1 for index in first.columns_in(questions))}
     for index in reversed(range(max(asked))):  # make room for the columns that are asked about

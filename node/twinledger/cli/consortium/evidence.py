@@ -128,7 +128,8 @@ def _height(listed: ListedEvidence) -> str:
 
 def _fields(listed: ListedEvidence) -> list[tuple[str, str]]:
     evidence = listed.evidence
-    size, within = evidence.smaller.signed.checkpoint.size, evidence.root_within.hex()
+    size = evidence.smaller.signed.checkpoint.size
+    within = evidence.root_within.hex()
     return [
         ("witness", listed.witness),
         ("key", listed.public_key.hex()),

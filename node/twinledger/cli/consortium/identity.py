@@ -145,7 +145,8 @@ def add(
         receipt = submit_new_key(connection.run, work, delete=out.unlink, advice=advice)
         key_lines = [f"Its key is {source.describe(out)}."]
     else:
-        receipt, key_lines = connection.run(work), []
+        receipt = connection.run(work)
+        key_lines = []
     lines = [f"Admitted {name} as {role} in block {receipt.height}.", *key_lines]
     return Answer(receipt, lines, is_bare=True)
 

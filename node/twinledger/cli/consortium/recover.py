@@ -274,7 +274,8 @@ def profile(file: Path, out: Path, key: Path | None) -> Answer:
 @click.argument("other", type=FILE)
 def compare(file: Path, other: Path) -> Answer:
     """Names the members that signed two rival recoveries; exits 1 if there are any."""
-    one, two = read_recovery(file), read_recovery(other)
+    one = read_recovery(file)
+    two = read_recovery(other)
     both = double_signers((one, at_fork(one).consortium), (two, at_fork(two).consortium))
     if both:
         raise LedgerError(Code.RECOVERY_TWICE, ", ".join(both))

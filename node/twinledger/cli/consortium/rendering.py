@@ -167,7 +167,8 @@ def plan_lines(
     """Yields a plan in words, and as a table of before and after."""
     yield from meaning(planned.change, planned.before)
     yield ""
-    before, after = _side_json(planned.before, answering), _side_json(planned.after, answering)
+    before = _side_json(planned.before, answering)
+    after = _side_json(planned.after, answering)
     yield fields_text(
         [
             *((name, _value_text(value)) for name, value in change_json(planned.change).items()),

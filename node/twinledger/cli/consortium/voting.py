@@ -102,7 +102,8 @@ def vote(
     async def work(ledger: Ledger) -> TransactionReceipt:
         nonlocal change
         ballot = await ledger.governance.ballot(number, plan=expected)
-        proposal, warnings = ballot.proposal, one_vote_warnings(connection.co_signers)
+        proposal = ballot.proposal
+        warnings = one_vote_warnings(connection.co_signers)
         change, words = proposal.change, meaning_of(proposal, ballot.state, ballot.time_us)
         reason = reason_lines(proposal.reason)
         narrate([_heading(proposal), *words, *reason, basis_text(ballot.state)], err=True)

@@ -80,7 +80,7 @@ def private_series_options[Command: Callable[..., Any]](command: Command) -> Com
     """Adds `--for`, `--keep` and `--copies`; the command gets them as `Twins.record` takes them."""
 
     def checked(_ctx: object, _option: object, texts: tuple[str, ...]) -> tuple[str, ...] | None:
-        checked_readers(tuple(each for each in texts if each != "all"))
+        checked_readers(tuple(text for text in texts if text != "all"))
         return texts or None
 
     readers = click.option(

@@ -47,12 +47,12 @@ def private_value_text(opened: OpenedContent | None, *, full: bool, unit: str = 
 def problem_warnings(contents: Iterable[OpenedContent]) -> list[str]:
     """Returns a warning for each value that is wrong, or that a reader did not get."""
     warnings = []
-    for each in contents:
-        name = content_name(each.path)
-        if each.error is not None and each.error.code not in _UNREAD:
-            warnings.append(f"{name}: {each.error}")
-        elif each.mismatch:
-            warnings.append(f"{name} does not fit the twin's model: {each.mismatch}")
+    for content in contents:
+        name = content_name(content.path)
+        if content.error is not None and content.error.code not in _UNREAD:
+            warnings.append(f"{name}: {content.error}")
+        elif content.mismatch:
+            warnings.append(f"{name} does not fit the twin's model: {content.mismatch}")
     return warnings
 
 
@@ -60,7 +60,7 @@ def reader_lines(puts: Iterable[Operation]) -> list[str]:
     """Returns a line for each operation that stores content, which names its readers."""
     return [
         f"{content_name(put.path)} is private for {', '.join(put.readers)}"
-        for put in (each.put_content for each in puts)
+        for put in (operation.put_content for operation in puts)
     ]
 
 

@@ -96,7 +96,9 @@ def _page_lines(page: Any, state: str, *, is_grouped: bool, full: bool) -> Itera
             for group in page.items
         ]
     else:
-        alarms, counts, listed = page.items, [], page.items
+        alarms = page.items
+        counts = []
+        listed = page.items
     yield _table(listed, counts, full=full)
     yield from _note_lines(listed)
     if page.next:
@@ -137,7 +139,9 @@ def _table(alarms: Sequence[RaisedAlarm], counts: Sequence[int], *, full: bool) 
 
 
 def _note_lines(alarms: Sequence[RaisedAlarm]) -> Iterator[str]:
-    explanations, corrections, custodies = [], [], []
+    explanations = []
+    corrections = []
+    custodies = []
     for alarm in alarms:
         if alarm.explanation:
             explanations.append(f"{alarm.name}: {alarm.explanation}")
@@ -169,7 +173,8 @@ def _closing_cells(alarm: RaisedAlarm, *, full: bool) -> list[object]:
 
 
 def _episode_cells(alarm: RaisedAlarm) -> list[object]:
-    spell, status = alarm.episode, sentences.status(alarm) or None
+    spell = alarm.episode
+    status = sentences.status(alarm) or None
     if spell is None:
         return [None, None, status]
     return [

@@ -93,7 +93,8 @@ def _check_database(checker: Checker, *, repairs: bool, with_tables: bool) -> An
                 raise
             advice = error.next_step if repairs else "That is usual for a backup."
             warnings.insert(0, f"Lake not checked: {error.message} {advice}")
-    failure, lines = _database_error(checked, repairs=repairs), []
+    failure = _database_error(checked, repairs=repairs)
+    lines = []
     if tables:
         record["iceberg"] = asdict(tables)
         lines = [*iceberg.check_lines(tables, repairs=repairs)]

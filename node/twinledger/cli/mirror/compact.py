@@ -28,7 +28,8 @@ def compact_mirror(connection: Connection, files: Files) -> Answer:
         vacuum = "VACUUM FULL record_versions" if database.path is None else "VACUUM"
     lines = ["Nothing to compact."]
     if result.blocks:
-        blocks, rows = plural(result.blocks, "block"), plural(result.rows, "row")
+        blocks = plural(result.blocks, "block")
+        rows = plural(result.rows, "row")
         lines = [f"Compacted {blocks}, and freed {rows}."]
         if result.rows:
             lines.append(

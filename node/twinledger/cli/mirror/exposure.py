@@ -155,6 +155,7 @@ def episodes(
 def _cells(spell: Spell) -> tuple[object, ...]:
     minutes = peak = None
     if not spell.not_checked:
-        minutes, peak = sentences.minutes(spell.held_us), sentences.peak(spell) or None
+        minutes = sentences.minutes(spell.held_us)
+        peak = sentences.peak(spell) or None
     period = time_text(spell.start_us or None), time_text(spell.end_us)
     return *period, minutes, peak, sentences.remarks(spell) or None

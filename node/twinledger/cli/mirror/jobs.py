@@ -40,7 +40,8 @@ def run_job[Result](
 
     While a running mirror is replaying a height that the work needs, the work is started again.
     """
-    reached, deadline = -1, 0.0
+    reached = -1
+    deadline = 0.0
     with mirror_reader(connection, files) as reader, progress_bar(_LINE_SECONDS) as progress:
         if awaits_alarms:
             reader.await_alarms()

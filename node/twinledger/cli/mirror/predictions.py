@@ -85,7 +85,8 @@ def _gaps(card: Scorecard) -> Iterator[str]:
 
 
 def _sources(card: Scorecard) -> list[tuple[str, str]]:
-    newest, target = card.predictions[0], card.target
+    newest = card.predictions[0]
+    target = card.target
     checks = Counter(predicted.input_check for predicted in card.predictions)
     return [
         (

@@ -36,7 +36,8 @@ def _address_of(question: Question) -> str | None:
     fields = question.fields
     if question.opens or fields.get("height") is None:
         return None
-    twin, at = f"/api/v1/twins/{fields['twin_id']}", f"at={fields['height']}"
+    twin = f"/api/v1/twins/{fields['twin_id']}"
+    at = f"at={fields['height']}"
     if question.kind == "twin":
         return f"{twin}?{at}&format=proof"
     key = fields.get("key", "")

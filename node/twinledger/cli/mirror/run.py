@@ -296,7 +296,8 @@ def _signing_keys(
         if folder or admins:
             raise LedgerError(Code.CONFIG_INVALID, "--keys and --allow-admin-key need --sign")
         return None
-    member, devnet = source_of(connection).identity.member, connection.target.devnet
+    member = source_of(connection).identity.member
+    devnet = connection.target.devnet
     if devnet and folder is None:
         return Keys(devnet.path / DEFAULT_FOLDER, member, is_trial=True)
     if folder is None:

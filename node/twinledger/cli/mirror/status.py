@@ -65,7 +65,8 @@ def _certified_text(report: Status) -> str | int | None:
 
 
 def _alarms_text(alarms: EpisodesReport, height: int | None) -> str:
-    text, lag = f"checked up to height {alarms.height}", (height or 0) - alarms.height
+    text = f"checked up to height {alarms.height}"
+    lag = (height or 0) - alarms.height
     text += f" ({lag:,} blocks behind)" if lag > _USUAL_LAG else ""
     return f"{text}, except for {plural(alarms.unchecked, 'twin')}" if alarms.unchecked else text
 

@@ -271,7 +271,8 @@ def _restore_node(source: Path, node_id: NodeId, folder: Path, config: Path | No
         "certified_at_us": restored.certified_at_us,
         **content_json(restored.content_items),
     }
-    age, audit = _age_text(restored.certified_at_us), next_command(Step.AUDIT, data_folder=folder)
+    age = _age_text(restored.certified_at_us)
+    audit = next_command(Step.AUDIT, data_folder=folder)
     lines = [f"Made {folder} up to height {restored.height}. {age}Next: {audit}"]
     if restored.content_items is not None:
         lines.append(restored_text(restored.content_items))

@@ -188,7 +188,8 @@ def _of_config(config: Path) -> Operated:
     """Returns the node of a settings file, with the caller of the current command's options."""
     from twinledger.server.maintenance.node_folder import own_profile
 
-    options, trusted = click.get_current_context().params, own_profile(config)
+    options = click.get_current_context().params
+    trusted = own_profile(config)
     name = trusted.nodes[0].node_id
     identity = find_caller(options["devnet"], options["profile"], options["key"], name)
     return Operated(name, trusted, identity, options["timeout_seconds"])

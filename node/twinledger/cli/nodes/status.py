@@ -58,7 +58,8 @@ def status(
         raise click.UsageError("name the node by --config or by --node")
     try:
         if config is None:
-            trusted, caller = find_trusted(devnet, profile), find_caller(devnet, profile, key)
+            trusted = find_trusted(devnet, profile)
+            caller = find_caller(devnet, profile, key)
             reported = asyncio.run(ask_status(name or "", trusted, caller, seconds))
         else:
             from twinledger.server.maintenance.node_folder import ask_own_status

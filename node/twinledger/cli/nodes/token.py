@@ -85,7 +85,8 @@ def token(
         raise click.UsageError("METHOD must be a full name like twinledger.v1.TwinService/GetTwin")
     if data is not None and not (grpcurl and method):
         raise click.UsageError("--data needs --grpcurl and a METHOD")
-    trusted, called = find_trusted(devnet, profile), f"{parts[1]}/{parts[2]}"
+    trusted = find_trusted(devnet, profile)
+    called = f"{parts[1]}/{parts[2]}"
     node = _node_named(name or trusted.first_node or trusted.nodes[0].node_id, trusted)
     identity = find_caller(devnet, profile, key, node.node_id)
     if identity is None:
@@ -94,7 +95,8 @@ def token(
     raw = make_token(
         identity.key, identity.name, trusted.chain_id, node.node_id, f"/{called}", now_us
     )
-    value, pem = base64.b64encode(raw).decode(), to_pem(*node.certificates)
+    value = base64.b64encode(raw).decode()
+    pem = to_pem(*node.certificates)
     # This name selects the certificate, even if the node has a newer one than the profile knows.
     authority = None if trusted.insecure else host_names(node.certificates[-1])[0]
     if grpcurl and authority and save_certificate is None:

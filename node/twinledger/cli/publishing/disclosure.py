@@ -35,7 +35,8 @@ LABELS_OF_SOLD: Final = "That includes the labels of such twins that you have so
 
 def announcement(reach: Reach, old: PublicSettings, new: PublicSettings) -> list[str]:
     """Returns the lines that say what becomes public, and what no longer is."""
-    model, previous = reach.model, old.publication(reach.model)
+    model = reach.model
+    previous = old.publication(reach.model)
     publication = new.publication(model) or Publication(model=model)
     values = [
         f"  {_value_text(value)} (now on {plural(value.twins, 'twin')})" for value in reach.values

@@ -103,7 +103,8 @@ def add(
 def list_publications(connection: Connection, files: Files) -> Answer:
     """Lists what is public, and says whether the pages are being served."""
     site = Site.open(connection, files)
-    current, reaches = site.stored, []
+    current = site.stored
+    reaches = []
     on_labels = LabelChoice()
     if current and current.publications:
         with site.reader() as mirror:

@@ -64,7 +64,8 @@ def _blank_answer(address: str, blank: Blank, reason: str) -> Answer:
 
 
 def _rows(twin: PublicTwin, relationship: str | None) -> list[tuple[str | None, ...]]:
-    words, cells = Words(twin), []
+    words = Words(twin)
+    cells = []
     for value in twin.values:
         label = words.label(value.key)
         text = MISSING.get(value.status) or str(words.text(value.key, value.value))

@@ -69,7 +69,8 @@ def _find(
     labels = []
     for twin_id in dict.fromkeys(twin_ids):
         current, twin = site.require_page(view, twin_id)
-        title, address = choosing.title_of(view, twin), current.address_of(twin.twin_id)
+        title = choosing.title_of(view, twin)
+        address = current.address_of(twin.twin_id)
         labels.append(Label(twin_id, twin_name(twin_id), title, address, current.chain_id))
     return current, labels
 

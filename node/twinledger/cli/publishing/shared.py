@@ -102,7 +102,8 @@ def site_answer(
     is_served = False
     if current and current.publications:
         problem = site.serving_problem(current, is_new=is_new)
-        is_served, warnings = not problem, [*warnings, *filter(None, [problem])]
+        is_served = not problem
+        warnings = [*warnings, *filter(None, [problem])]
     if current and is_served:
         public = f" for {current.url}" if current.url else ""
         lines = [*lines, f"The mirror serves the pages at {current.listen}{public}."]

@@ -49,7 +49,8 @@ class Site:
         Raises:
             LedgerError: CONFIG_INVALID, also for another company's or another ledger's mirror.
         """
-        company, devnet = source_of(connection).identity.member, connection.target.devnet
+        company = source_of(connection).identity.member
+        devnet = connection.target.devnet
         if not files.folder.is_dir():
             advice = "name your mirror's folder with --dir"
             if devnet:
@@ -120,7 +121,8 @@ class Site:
 
     def require_page(self, view: View, twin_id: str) -> tuple[PublicSettings, TwinRecord]:
         """Returns the settings and a published twin; raises TWIN_NOT_FOUND or BAD_REQUEST."""
-        twin, stored = view.twin(twin_id), self.stored
+        twin = view.twin(twin_id)
+        stored = self.stored
         if stored and stored.publication_of(twin):
             return stored, twin
         if stored and has_page(view, stored, twin):
@@ -152,7 +154,8 @@ class Site:
         """
         started = time.monotonic()
         while running := read_running(self.files.folder):
-            outputs, waited = running.outputs or OutputReport(), time.monotonic() - started
+            outputs = running.outputs or OutputReport()
+            waited = time.monotonic() - started
             is_served = outputs.public_url == current.base_url
             is_moved = self.stored is not None and _port_of(self.stored) != _port_of(current)
             is_current = not is_new or waited > _NOTICE_SECONDS
@@ -171,7 +174,8 @@ class Site:
 
 def address_warnings(site: Site, current: PublicSettings) -> list[str]:
     """Returns a warning if the address is unfit for a label."""
-    url, step = current.base_url, site.step(Step.SET_PUBLIC_URL)
+    url = current.base_url
+    step = site.step(Step.SET_PUBLIC_URL)
     if addresses.is_local(url):
         fault = "opens only on this machine, not on a phone"
     elif url.startswith("http://"):

@@ -85,7 +85,8 @@ def withdraw(
             for twin_id in named:
                 mirror.ask(View.twin, twin_id)
     new = _changed(old, named, is_model=bool(model), undo=undo)
-    warnings, listed = site.save(new), ", ".join(named)
+    warnings = site.save(new)
+    listed = ", ".join(named)
     sold = f" {disclosure.LABELS_OF_SOLD}" if model else ""
     text = f"Withdrew {listed}; labels lead to a notice.{sold} {disclosure.FOR_GOOD}"
     text = f"No longer withdrawn: {listed}." if undo else text

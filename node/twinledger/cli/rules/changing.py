@@ -145,7 +145,9 @@ def _offer_text(offered_to: tuple[str, ...], member: str) -> str:
 
 async def _who_accepts(ledger: Ledger, outcome: AddedRule, member: str) -> str:
     """Returns the next step for a version that its own member has not accepted, if there is one."""
-    version, definition, offered_to = outcome.id, outcome.checked.definition, outcome.offered_to
+    version = outcome.id
+    definition = outcome.checked.definition
+    offered_to = outcome.offered_to
     command = next_command(Step.ACCEPT_RULE, rule=version)
     if offered_to != () and not (await ledger.rules.rights(version, definition)).twins:
         command = next_command(Step.ACCEPT_RULE, rule=version, profile="THEIR_PROFILE")

@@ -163,7 +163,9 @@ def _total(trial: Trial) -> str:
 
 
 def _episode_lines(trial: Trial) -> Iterator[str]:
-    count, over_total, rest = trial.episode_count, trial.twins_over_total, ""
+    count = trial.episode_count
+    over_total = trial.twins_over_total
+    rest = ""
     if over_total is not None:
         rest = f", enough in total on {phrases.plural(over_total, 'twin')}"
     elif trial.lasting_episodes < count:

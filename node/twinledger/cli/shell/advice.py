@@ -27,7 +27,9 @@ _CARRIED: Final = ("--as", "--key", "--node")
 
 def remember_options(ctx: click.Context) -> None:
     """Keeps a command's options for advice, which may be printed after the command has failed."""
-    options = {each.opts[0]: ctx.params.get(each.name or "") for each in ctx.command.params}
+    options = {
+        parameter.opts[0]: ctx.params.get(parameter.name or "") for parameter in ctx.command.params
+    }
     if ctx.parent is not None and ctx.parent.command.name == "devnet":
         options["--devnet"] = options.get("--dir")
     if ctx.parent is not None and ctx.parent.command.name == "approval":
@@ -68,7 +70,8 @@ def _own_values() -> dict[str, object]:
     ctx = click.get_current_context(silent=True)
     meta = ctx.meta if ctx else {}
     own = meta.get(_OPTIONS, {})
-    devnet, node = own.get("--devnet"), own.get("--node")
+    devnet = own.get("--devnet")
+    node = own.get("--node")
     return {
         "devnet": devnet,
         "node": node,
@@ -123,7 +126,7 @@ def _options_of(command: str, ctx: click.Context) -> set[str]:
                 current = current.get_command(ctx, word)
             except LedgerError:  # it cannot run here, but the advice is still worth printing
                 return set()
-    return {name for each in current.params for name in each.opts} if current else set()
+    return {name for parameter in current.params for name in parameter.opts} if current else set()
 
 
 def _devnet_config(devnet: str | Path | None, node: str | None) -> Path | None:

@@ -215,7 +215,7 @@ class Connection:
         try:
             yield
         except LedgerError as error:
-            keys = [each.key for each in self.signers]
+            keys = [signer.key for signer in self.signers]
             seconds = sum(key.waited_seconds for key in keys if isinstance(key, ExternalKey))
             if error.code in NO_ANSWER and seconds > self.timeout_seconds / 2:
                 click.echo(_SLOW_KEY_WARNING.format(seconds), err=True)
@@ -247,15 +247,17 @@ class Connection:
         if self.node or self.target.identity is None:
             return None
         own = self.target.identity.member
-        node_ids = [each.node_id for each in self.target.trusted.nodes]
-        return next((each for each in node_ids if names.owner_of(each) == own), None)
+        node_ids = [node.node_id for node in self.target.trusted.nodes]
+        return next((node_id for node_id in node_ids if names.owner_of(node_id) == own), None)
 
 
 def _may_change_nodes(result: object) -> bool:
     """Returns whether a result is the receipt of a decided proposal or of a node's replacement."""
     result = result.receipt if isinstance(result, AnsweredApproval) else result
     events = result.events if isinstance(result, TransactionReceipt) else ()
-    return any(each.kind in (EventKind.PROPOSAL_PASSED, EventKind.NODE_REPLACED) for each in events)
+    return any(
+        event.kind in (EventKind.PROPOSAL_PASSED, EventKind.NODE_REPLACED) for event in events
+    )
 
 
 async def _without_leader(ledger: Ledger) -> str:
@@ -447,9 +449,9 @@ def find_caller(
         return None
     target = find_target(devnet, None, profile)
     if target.devnet is not None:
-        for each in target.devnet.nodes:
-            if node in (each.name, each.client_address):
-                return target.devnet.identity(f"{each.member}/{DEFAULT_IDENTITY}", ask_passphrase)
+        for entry in target.devnet.nodes:
+            if node in (entry.name, entry.client_address):
+                return target.devnet.identity(f"{entry.member}/{DEFAULT_IDENTITY}", ask_passphrase)
     return target.identity
 
 

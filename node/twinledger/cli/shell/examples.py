@@ -27,9 +27,16 @@ class ExampledCommand(click.Command):
         """`example` is shown line by line, never wrapped. Without `json` it has no `--json`."""
         super().__init__(*args, **kwargs)
         self.example = example
-        own = {it for each in self.params if not isinstance(each, SharedOption) for it in each.opts}
+        own = {
+            option
+            for parameter in self.params
+            if not isinstance(parameter, SharedOption)
+            for option in parameter.opts
+        }
         self.params = [
-            it for it in self.params if not isinstance(it, SharedOption) or own.isdisjoint(it.opts)
+            parameter
+            for parameter in self.params
+            if not isinstance(parameter, SharedOption) or own.isdisjoint(parameter.opts)
         ]
         if isinstance(self, click.Group):
             return
@@ -53,9 +60,13 @@ class ExampledCommand(click.Command):
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Lists the everyday options, the example, and then the other options."""
-        options = [it for it in self.get_params(ctx) if isinstance(it, click.Option)]
+        options = [
+            parameter for parameter in self.get_params(ctx) if isinstance(parameter, click.Option)
+        ]
         for heading in HEADINGS:
-            listed = (it for it in options if getattr(it, "heading", EVERYDAY) == heading)
+            listed = (
+                option for option in options if getattr(option, "heading", EVERYDAY) == heading
+            )
             if rows := [row for each in listed if (row := each.get_help_record(ctx))]:
                 with formatter.section(heading):
                     formatter.write_dl(rows)
@@ -116,7 +127,8 @@ class ExampledGroup(ExampledCommand, click.Group):
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
         """Finds the command; for an unknown name it suggests similar ones, or else lists all."""
-        name, names = args[0], self.list_commands(ctx)
+        name = args[0]
+        names = self.list_commands(ctx)
         is_unknown = name not in names and self.get_command(ctx, name) is None
         if is_unknown and not name.startswith("-") and not ctx.resilient_parsing:
             if similar := get_close_matches(name, names, cutoff=_SIMILARITY_MIN):

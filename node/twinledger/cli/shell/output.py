@@ -161,12 +161,14 @@ class _SdkWarnings:
             self.print()
 
     def take(self) -> list[str]:
-        taken, self.waiting = self.waiting, []
+        taken = self.waiting
+        self.waiting = []
         self.unprinted = taken[:] or self.unprinted
         return taken
 
     def print(self) -> None:
-        waiting, self.waiting = self.waiting, []
+        waiting = self.waiting
+        self.waiting = []
         print_warnings(waiting)
 
 

@@ -24,7 +24,8 @@ def find_trusted(devnet: Path | None, profile: Path | None) -> Profile:
 def named_ledger(devnet: Path | None, profile: Path | None) -> tuple[Path | None, Path | None]:
     """Returns a devnet's folder or a profile's file, or neither."""
     if devnet is None and profile is None:
-        devnet, profile = from_environment(DEVNET_VARIABLE), from_environment(PROFILE_VARIABLE)
+        devnet = from_environment(DEVNET_VARIABLE)
+        profile = from_environment(PROFILE_VARIABLE)
     if devnet is not None and profile is not None:
         raise click.UsageError("use --devnet or --profile, not both")
     return devnet, profile

@@ -54,8 +54,8 @@ def event_lines(receipt: TransactionReceipt) -> list[str]:
 
     Many firings of an action on each related twin take a few lines together.
     """
-    texts = (f"  {each}" if each.effect else str(each) for each in receipt.events)
-    lines = [with_own_names(printable(each), legible_quote) for each in texts]
+    texts = (f"  {event}" if event.effect else str(event) for event in receipt.events)
+    lines = [with_own_names(printable(text), legible_quote) for text in texts]
     causes: list[ApprovalRun | Firing] = [*receipt.approvals, *receipt.firings]
     for cause in causes:
         if cause.code:
@@ -82,13 +82,13 @@ def _fan_outs(firings: Sequence[Firing]) -> list[tuple[list[Firing], list[Firing
     """Returns the firings of each action on each related twin, and those of these twins' rules."""
     groups: list[tuple[list[Firing], list[Firing]]] = []
     part = None
-    for each in firings:
-        if each.related_id:
-            if part is None or (part.rule, part.twin_id) != (each.rule, each.twin_id):
+    for firing in firings:
+        if firing.related_id:
+            if part is None or (part.rule, part.twin_id) != (firing.rule, firing.twin_id):
                 groups.append(([], []))
-            groups[-1][0].append(part := each)
-        elif part is not None and each.twin_id == part.related_id:
-            groups[-1][1].append(each)
+            groups[-1][0].append(part := firing)
+        elif part is not None and firing.twin_id == part.related_id:
+            groups[-1][1].append(firing)
         else:
             part = None
     return groups
@@ -97,18 +97,19 @@ def _fan_outs(firings: Sequence[Firing]) -> list[tuple[list[Firing], list[Firing
 def _part_lines(parts: Sequence[Firing], others: Sequence[Firing]) -> list[str]:
     """Returns a line for the twins that were acted on, and one for each code of refusal."""
     by_code: dict[tuple[bool, str], list[str]] = {}
-    for each in parts:
-        by_code.setdefault((each.failed, each.code), []).append(each.related_id)
+    for firing in parts:
+        by_code.setdefault((firing.failed, firing.code), []).append(firing.related_id)
     lines = []
     for (failed, code), twins in sorted(by_code.items()):
         kind = outcome_text("RULE_FAILED" if failed else "RULE_FIRED", code)
         count = plural(len(twins), "related twin")
         lines.append(f"{kind} {parts[0].rule} on {parts[0].twin_id}, for {count}: {_some(twins)}")
     if others:
-        failures = sum(each.failed for each in others)
-        rules, times = _some({each.rule for each in others}), plural(len(others), "time")
+        failures = sum(other.failed for other in others)
+        rules = _some({other.rule for other in others})
+        times = plural(len(others), "time")
         lines.append(f"  their rules ran {times}, and {failures:,} failed: {rules}")
-    return [with_own_names(printable(each), legible_quote) for each in lines]
+    return [with_own_names(printable(line), legible_quote) for line in lines]
 
 
 def _some(names: Iterable[str]) -> str:
@@ -125,7 +126,9 @@ def differences_text(
     differences: Sequence[Difference], *, full: bool, opened: Iterable[OpenedContent] = ()
 ) -> str:
     """Returns a table of the differences between two states of a twin, with its private values."""
-    values = {each.reference.commitment: each.value for each in opened if each.has_value}
+    values = {
+        content.reference.commitment: content.value for content in opened if content.has_value
+    }
 
     def text(key: str, value: Any) -> str:
         if key.startswith("private/") and not full:
@@ -135,7 +138,8 @@ def differences_text(
             return value_text(value, full=full)
         if "commitment" not in value:
             return "(erased)"
-        readers, commitment = ", ".join(value["readers"]), value["commitment"]
+        readers = ", ".join(value["readers"])
+        commitment = value["commitment"]
         if commitment in values:
             return f"{value_text(values[commitment], full=full)} for {readers}"
         return f"(private, {commitment.hex()[:8]}) for {readers}"
@@ -144,19 +148,23 @@ def differences_text(
         return "No differences."
     rows = [
         (
-            each.key,
-            each.kind,
-            None if each.kind is DifferenceKind.ADDED else text(each.key, each.before),
-            None if each.kind is DifferenceKind.REMOVED else text(each.key, each.after),
+            difference.key,
+            difference.kind,
+            None
+            if difference.kind is DifferenceKind.ADDED
+            else text(difference.key, difference.before),
+            None
+            if difference.kind is DifferenceKind.REMOVED
+            else text(difference.key, difference.after),
         )
-        for each in differences
+        for difference in differences
     ]
     return table_text(("PART", "CHANGE", "BEFORE", "AFTER"), rows)
 
 
 def operations_text(operations: Iterable[Operation], *, full: bool) -> str:
     """Returns a summary such as `update flow=13.0`, shortened unless `full` is set."""
-    text = "; ".join(_operation_text(each, full) for each in operations)
+    text = "; ".join(_operation_text(operation, full) for operation in operations)
     return _cell(text, _SUMMARY_LENGTH_MAX, full)
 
 

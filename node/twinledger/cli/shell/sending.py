@@ -81,7 +81,8 @@ class Sending:
     def submitting(self, transaction: SignedTransaction) -> Iterator[None]:
         """Keeps account of a transaction while a block submits it."""
         with self.in_flight():
-            self.last, is_new = transaction, not transaction.deliveries.open
+            self.last = transaction
+            is_new = not transaction.deliveries.open
             if is_new:
                 self.unknown.add(transaction.id)
             try:
@@ -125,7 +126,8 @@ class Sending:
 
     async def unless_interrupted[Result](self, step: Awaitable[Result]) -> Result | None:
         """Returns the result of a step that sends nothing, or None at Ctrl-C."""
-        task, ctrl_c = asyncio.ensure_future(step), asyncio.create_task(self.interrupted.wait())
+        task = asyncio.ensure_future(step)
+        ctrl_c = asyncio.create_task(self.interrupted.wait())
         try:
             await asyncio.wait((task, ctrl_c), return_when=asyncio.FIRST_COMPLETED)
             return None if self.interrupted.is_set() else task.result()

@@ -37,7 +37,8 @@ def growth_fields(growth: Growth | None, *, sees_disk: bool = True) -> Iterator[
     if growth.bytes_per_day is None:
         yield "growth", "not known yet"
     else:
-        hours, minutes = growth.measured_s // _HOUR_S, growth.measured_s // 60
+        hours = growth.measured_s // _HOUR_S
+        minutes = growth.measured_s // 60
         span = plural(hours, "hour") if hours > 1 else plural(minutes, "minute")
         yield "stored", size_text(growth.stored_bytes or 0)
         yield "growth", f"{size_text(growth.bytes_per_day)} a day, measured over {span}"

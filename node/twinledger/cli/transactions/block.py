@@ -73,7 +73,8 @@ def _block_lines(block: Block, transactions: list[dict[str, Any]], full: bool) -
 
 def _transaction(block: Block, index: int) -> dict[str, Any]:
     """Returns a transaction's content and outcome; only its raw bytes if it cannot be decoded."""
-    raw, refusal = block.transactions[index], block.refusal(index)
+    raw = block.transactions[index]
+    refusal = block.refusal(index)
     content: dict[str, Any] = {"transaction_id": None, "raw": raw}
     if (decoded := block.body(index)) and _has_json(decoded[1].operations):
         transaction_id, body = decoded
@@ -102,8 +103,12 @@ def _approvals(block: Block, index: int) -> list[dict[str, Any]]:
             "number": run.number,
             "executed": run.executed,
             "code": run.code or None,
-            "authors": next((it.authors for it in effects if it.approval == run.number), ()),
-            "operations": [it.operation() for it in effects if it.approval == run.number],
+            "authors": next(
+                (effect.authors for effect in effects if effect.approval == run.number), ()
+            ),
+            "operations": [
+                effect.operation() for effect in effects if effect.approval == run.number
+            ],
         }
         for run in block.approvals(index)
     ]
@@ -111,7 +116,9 @@ def _approvals(block: Block, index: int) -> list[dict[str, Any]]:
 
 def _firings(block: Block, index: int) -> list[dict[str, Any]]:
     """Returns the rules that fired or failed after a transaction, with their operations."""
-    effects = {each.id: each for each in map(EffectRecord.decode, block.receipts[index].effects)}
+    effects = {
+        record.id: record for record in map(EffectRecord.decode, block.receipts[index].effects)
+    }
     return [
         {
             "rule": firing.rule,
@@ -119,7 +126,9 @@ def _firings(block: Block, index: int) -> list[dict[str, Any]]:
             "failed": firing.failed,
             "code": firing.code or None,
             "operations": [
-                effects[each.effect].operation() for each in firing.events if each.effect in effects
+                effects[event.effect].operation()
+                for event in firing.events
+                if event.effect in effects
             ],
         }
         for firing in block.firings(index)

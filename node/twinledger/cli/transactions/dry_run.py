@@ -36,7 +36,8 @@ async def simulate_lines(ledger: Ledger, file: io.BufferedIOBase, *, check_first
     if check_first:
         await check_file(screening, file)
     lines = _screened(file, screening)
-    first, second = await anext(lines, None), await anext(lines, None)
+    first = await anext(lines, None)
+    second = await anext(lines, None)
     if first is None:
         raise click.UsageError("--dry-run needs a transaction, and there is none")
     if second is None:

@@ -76,7 +76,8 @@ async def check_file(screening: Screening, file: io.BufferedIOBase) -> None:
 
 
 def _lines(file: io.BufferedIOBase) -> Iterator[Line]:
-    parser, piece = _Parser(), None
+    parser = _Parser()
+    piece = None
     while piece != b"":
         piece = file.read1(_PIECE_BYTES)
         yield from parser.feed(piece)
@@ -98,10 +99,12 @@ async def groups_of(file: io.BufferedIOBase, size: int) -> AsyncIterator[list[Li
     Raises:
         LedgerError: A line is invalid. The error names it, and follows the lines before it.
     """
-    parser, piece = _Parser(), None
+    parser = _Parser()
+    piece = None
     while piece != b"":
         await platform.until_readable(file)  # the loop has outcomes to report meanwhile
-        piece, group = file.read1(_PIECE_BYTES), []
+        piece = file.read1(_PIECE_BYTES)
+        group = []
         try:
             for line in parser.feed(piece):
                 group.append(line)

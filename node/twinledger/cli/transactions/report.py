@@ -118,7 +118,8 @@ class Report:
     def add_sent(self, line: Line, transaction: SignedTransaction) -> None:
         """Records that the transaction of this line is passed to the SDK."""
         self._in_flight[self._sent] = line, transaction
-        self._sent, self._last_line = self._sent + 1, line.number
+        self._sent = self._sent + 1
+        self._last_line = line.number
         self._progress.update(self._task, total=self._sent)
 
     def add_sent_again(self, position: int, transaction: SignedTransaction) -> None:
@@ -141,7 +142,8 @@ class Report:
                 self._print_outcome(line, outcome)
 
     def _print_outcome(self, line: Line, outcome: TransactionResult) -> None:
-        error, warnings = outcome.error, read_warnings(line.operations)
+        error = outcome.error
+        warnings = read_warnings(line.operations)
         self._warned.update(warnings)
         record = {
             "line": line.number,

@@ -51,7 +51,8 @@ async def submit_lines(
         LedgerError: A line is invalid, or would disclose a private value. With `check_first`
             nothing was sent; otherwise the lines before it have their outcomes by then.
     """
-    screening, sending = ledger.screening(), Sending.of(ledger)
+    screening = ledger.screening()
+    sending = Sending.of(ledger)
     if check_first:
         await check_file(screening, file)
 

@@ -170,7 +170,8 @@ def sign(
     record: object = transaction_pb2.SignedTransaction.FromString(signed.raw)
     if grpcurl:
         # Protobuf's own JSON has bytes in base64, where ours has hex.
-        transaction, until = base64.b64encode(signed.raw).decode(), Wait(wait or Wait.COMMITTED)
+        transaction = base64.b64encode(signed.raw).decode()
+        until = Wait(wait or Wait.COMMITTED)
         record = {"transaction": transaction, "wait_for": f"WAIT_FOR_{until.name}"}
     return Answer(record, json_text(record), is_bare=True)
 

@@ -110,7 +110,8 @@ def correct(
     source = None if file is None else read_source(file, series, mapping, connection, as_text=text)
 
     async def send(ledger: Ledger) -> Corrected:
-        sample, terms = (twin_id, series, Timestamp(time_us)), dict[str, Any](reason=reason)
+        sample = (twin_id, series, Timestamp(time_us))
+        terms = dict[str, Any](reason=reason)
         for argument, typed in (("old", old), ("value", value)):
             if typed is not None:
                 terms[argument] = await _sample_value(ledger, twin_id, series, typed, as_text=text)
@@ -152,7 +153,8 @@ def read_source(
 def corrected_lines(subject: str, result: Corrected) -> Iterator[str]:
     """Yields the first changes of a series that were made, or that would be."""
     for change in result.changes[:_LISTED_MAX]:
-        sample, old = f"{subject} at {Timestamp(change.time_us).isoformat()}", _text(change.old)
+        sample = f"{subject} at {Timestamp(change.time_us).isoformat()}"
+        old = _text(change.old)
         if change.withdrawn:
             verb = "Withdrew" if result.receipts else "Would withdraw"
             yield sentence(f"{verb} {sample}, which was {old}.")
@@ -171,7 +173,8 @@ def corrected_lines(subject: str, result: Corrected) -> Iterator[str]:
     if result.simulation:
         receipt = result.simulation.receipt
         for firing in receipt.firings_without_notices:
-            verb, note = "fail" if firing.failed else "fire", duration_note(firing.detail)
+            verb = "fail" if firing.failed else "fire"
+            note = duration_note(firing.detail)
             yield sentence(f"The rule {firing.rule} would {verb}.{note}")
         yield from _likely_cause(receipt.firings)
         for notice in receipt.notices:

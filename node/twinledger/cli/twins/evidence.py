@@ -43,7 +43,8 @@ _STEM_LENGTH_MAX = 100
 
 def _no_mirror(cause: LedgerError, request: CaseRequest, connection: Connection) -> LedgerError:
     """Returns an error with the advice to have a mirror make the same file."""
-    address, identity = _address_of(request), connection.target.identity
+    address = _address_of(request)
+    identity = connection.target.identity
     remedy = "Name your member's mirror with --dir or --database"
     if cause.code is Code.MISSING_EXTRA:
         remedy = "Add that extra if you can read the mirror's database"

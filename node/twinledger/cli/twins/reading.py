@@ -243,7 +243,8 @@ def _private_series_table(twin: Twin, units: Mapping[str, str], full: bool) -> s
 def _relationships_table(
     twin: Twin, retired: Collection[str], units: Mapping[str, str], full: bool
 ) -> str:
-    width, rows = 3 if any(link.properties for link in twin.relationships) else 2, []
+    width = 3 if any(link.properties for link in twin.relationships) else 2
+    rows = []
     for link in twin.relationships:
         values = ", ".join(
             f"{printable(key)}={value_text(value, full=full)}{units.get(f'{link.name}/{key}', '')}"

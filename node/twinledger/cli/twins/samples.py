@@ -229,11 +229,13 @@ def _lines(subject: str, result: RecordedSeries) -> Iterator[str]:
 
 def _recorded_lines(subject: str, result: RecordedSeries) -> Iterator[str]:
     times_us, receipts = result.samples.times_us, result.receipts
-    first, last = Timestamp(min(times_us)).isoformat(), Timestamp(max(times_us)).isoformat()
+    first = Timestamp(min(times_us)).isoformat()
+    last = Timestamp(max(times_us)).isoformat()
     period = first if first == last else f"{first} to {last}"
     samples = f"{plural(len(times_us), 'sample')} of {subject}, {period}"
     if receipts:
-        lowest, highest = receipts[0].height, receipts[-1].height
+        lowest = receipts[0].height
+        highest = receipts[-1].height
         yield f"Recorded {samples},"
         yield f"in block {lowest}." if lowest == highest else f"in blocks {lowest} to {highest}."
     else:
@@ -253,7 +255,8 @@ def _firing_lines(receipts: Sequence[TransactionReceipt]) -> Iterator[str]:
     counts = Counter((firing.rule, firing.failed, firing.code) for firing in firings)
     last_details = {(firing.rule, firing.code): firing.detail for firing in firings}
     for (rule, failed, code), count in sorted(counts.items()):
-        times, detail = plural(count, "time"), last_details[rule, code]
+        times = plural(count, "time")
+        detail = last_details[rule, code]
         if failed:
             outcome = f"failed {times} ({': '.join(filter(None, (code, detail)))})"
         elif code:

@@ -115,7 +115,8 @@ def totals(
     time_text = hour_text if zone is None else partial(local_text, zone=zone)
 
     async def work(ledger: Ledger) -> tuple[list[Totals], list[str]]:
-        query, twins = (twin_id, series, from_us, to_us), ledger.twins
+        query = (twin_id, series, from_us, to_us)
+        twins = ledger.twins
         if every and zone:
             tz = zone_name(zone)
             periods = twins.calendar_totals(*query, every=every, tz=tz, partial=is_partial)
@@ -186,6 +187,7 @@ async def emptiness_lines(ledger: Ledger, twin_id: str, series: str) -> list[str
     twin = await for_people(lambda: ledger.twins.get(twin_id), None)
     for record in twin.series if twin else ():
         if record.name == escape_path(series):
-            first, last = hour_text(record.earliest_us), hour_text(record.latest_us)
+            first = hour_text(record.earliest_us)
+            last = hour_text(record.latest_us)
             return [sentence(f"The samples of {series} lie in the hours from {first} to {last}.")]
     return []

@@ -194,7 +194,8 @@ def _creation(typed: Mapping[str, Any], reported: _Values, desired: _Values) -> 
 async def _create_private(ledger: Ledger, typed: Mapping[str, Any], dry_run: bool) -> Answer:
     """Creates an empty twin and then puts its values, since content is staged for a twin."""
     refuse_to_ask("it would hold a private value")
-    twin_id, empty = typed["twin_id"], _creation(typed, {}, {})
+    twin_id = typed["twin_id"]
+    empty = _creation(typed, {}, {})
     # A mistake should leave no empty twin behind, so all is tried out first.
     values = await _parsed(ledger, twin_id, typed, typed["model"], strict=True)
     alone = Sending.alone(ledger)  # a new twin has no sign-off
@@ -360,7 +361,8 @@ def relate(*, replace: bool, dry_run: bool, connection: Connection, **typed: Any
 
     Each KEY=VALUE is a property of the relationship, which needs protocol 2.
     """
-    ends, version = (typed["source"], typed["name"], typed["other"]), typed["expected_version"]
+    ends = (typed["source"], typed["name"], typed["other"])
+    version = typed["expected_version"]
     steps = [operations.unrelate(*ends, expected_version=version)] if replace else []
     # This finds mistakes before any node is asked.
     plain = operations.relate(*ends, properties=assignments(typed["values"])).relate

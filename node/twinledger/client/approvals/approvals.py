@@ -165,7 +165,11 @@ class Approvals:
         require_conditions(approval.operations, preview.conditions, member)
         warn(check_seen(approval.operations, preview.conditions, member, seen))
         sales = (each.transfer_twin for each in approval.operations if each.transfer_twin.rules)
-        warn(sale_warning(it.twin_id, member, it.rules) for it in sales if it.new_owner == member)
+        warn(
+            sale_warning(sale.twin_id, member, sale.rules)
+            for sale in sales
+            if sale.new_owner == member
+        )
         recount = partial(recountings_for, self._session, self._series_reads, approval.operations)
         is_ready = preview.simulation is not None and preview.simulation.receipt.committed
         recountings = [] if is_ready else await recount()
@@ -173,11 +177,12 @@ class Approvals:
         if not force:
             await check_revocation(self._session, revoked, timeout_seconds)
         with settled(revoked):
-            asker, planner = member_of(approval.asked.identity), self._writer.planner
+            asker = member_of(approval.asked.identity)
+            planner = self._writer.planner
             findings = await planner.consequences(
                 approval.operations, timeout_seconds, asker, dry_run=True
             )
-        warn(each for each in findings if each not in kept)
+        warn(finding for finding in findings if finding not in kept)
         operation = operations.approve(number, approval.hash, reservation)
         trial = await self._try(operation, timeout_seconds)
         if dry_run and recountings:
@@ -262,7 +267,7 @@ class Approvals:
         self, approval: Approval, receipt: TransactionReceipt | None, *, dry_run: bool = False
     ) -> AnsweredApproval:
         kinds = [event.kind for event in receipt.events] if receipt else []
-        status = next((_ENDINGS[it] for it in kinds if it in _ENDINGS), ApprovalStatus.OPEN)
+        status = next((_ENDINGS[kind] for kind in kinds if kind in _ENDINGS), ApprovalStatus.OPEN)
         waits_for = approval.unanswered if status is ApprovalStatus.OPEN else []
         if waits_for and not dry_run:
             async with best_effort(self._session, None):
@@ -270,7 +275,8 @@ class Approvals:
                 waits_for = after.unanswered
         code = detail = None
         for run in receipt.approvals if receipt else ():
-            code, detail = run.code or None, run.detail or None
+            code = run.code or None
+            detail = run.detail or None
         return AnsweredApproval(approval, status, tuple(waits_for), code, detail, receipt)
 
 

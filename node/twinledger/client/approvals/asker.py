@@ -61,11 +61,11 @@ async def require_feature(
 
 def buyers_by_admin(changes: Sequence[Operation], parties: Collection[str]) -> list[str]:
     """Returns the buyers for whom a delegate could agree to rules, but only admins are asked."""
-    buyers = {each.transfer_twin.new_owner for each in changes if each.transfer_twin.rules}
+    buyers = {change.transfer_twin.new_owner for change in changes if change.transfer_twin.rules}
     return [
-        each
-        for each in sorted(buyers)
-        if f"member:{each}:admin" in parties and f"member:{each}:delegate" not in parties
+        buyer
+        for buyer in sorted(buyers)
+        if f"member:{buyer}:admin" in parties and f"member:{buyer}:delegate" not in parties
     ]
 
 
@@ -73,7 +73,8 @@ def cannot_approve_warnings(approval: Approval, identity: Identity | None) -> li
     """Returns a warning for an identity of the buyer, if a sale waits only for its admins."""
     if identity is None or approval.waits_for_me or identity.name == approval.asker:
         return []
-    member, parties = identity.member, [seat.party for seat in approval.seats]
+    member = identity.member
+    parties = [seat.party for seat in approval.seats]
     is_buyer = member in buyers_by_admin(approval.operations, parties)
     if not is_buyer or f"member:{member}:admin" not in approval.unanswered:
         return []
@@ -101,7 +102,9 @@ class Asker:
             raise not_approvable("only the asker signs it, so it takes no other authors")
         with consenting(isinstance(what, WritePlan) and what.public):
             transaction, preview = await self.transaction(what)
-            number, receipt, time_us = None, None, self._session.time.now_us
+            number = None
+            receipt = None
+            time_us = self._session.time.now_us
             if self._terms.dry_run:
                 with suppress_codes(
                     Code.ACCESS_DENIED
@@ -109,7 +112,8 @@ class Asker:
                     await self._sender.simulate(transaction[-1:], seconds)
             else:
                 receipt = await self._writer.submit(WritePlan(tuple(transaction)), seconds)
-                number, time_us = _number(receipt), receipt.block_time_us
+                number = _number(receipt)
+                time_us = receipt.block_time_us
         asked = transaction[-1].ask_approval
         terms = tuple(asked.parties), asked.required, time_us + asked.lifetime_us
         return AskedApproval(number, tuple(asked.operations), *terms, preview, receipt)
@@ -159,7 +163,9 @@ class Asker:
             operations=room.operations - len(draft.ask_approval.operations) + 1,
             size=room.size - _PARTY_BYTES * limits.max_authors,
         )
-        return list(room.pack((str(n), Cost.of(each, limits), each) for n, each in items))
+        return list(
+            room.pack((str(n), Cost.of(operation, limits), operation) for n, operation in items)
+        )
 
     async def _refuse_private(self, waiting: Sequence[Operation], seconds: float | None) -> None:
         """Raises PROPERTY_IS_PRIVATE, also for an erased path, which a direct write could free."""
@@ -195,7 +201,7 @@ class Asker:
     async def _preview(
         self, changes: Sequence[Operation], terms: AskingTerms
     ) -> pb.PreviewApprovalResponse:
-        raw = [each.SerializeToString() for each in changes]
+        raw = [change.SerializeToString() for change in changes]
         question = request(pb.PreviewApprovalRequest, operations=raw, parties=terms.approvers)
 
         async def attempt(node: RemoteNode, seconds: float) -> pb.PreviewApprovalResponse:
@@ -225,8 +231,8 @@ def _asking_for(changes: Sequence[Operation]) -> Operation:
 def _split(changes: Sequence[Operation]) -> tuple[list[Operation], list[Operation]]:
     """Returns the recounts, which go before an approval, and the operations that wait in it."""
     return (
-        [each for each in changes if each.HasField("recount_samples")],
-        [each for each in changes if not each.HasField("recount_samples")],
+        [change for change in changes if change.HasField("recount_samples")],
+        [change for change in changes if not change.HasField("recount_samples")],
     )
 
 

@@ -13,10 +13,10 @@ def require_conditions(
     operations: Sequence[Operation], conditions: Sequence[TwinCondition], member: str
 ) -> None:
     """Refuses to take a twin whose condition is not shown, as before its custodian has signed."""
-    known = {each.twin_id for each in conditions}
-    for each in moves_in(operations):
-        if each.receiver == member and not each.is_sale and each.twin_id not in known:
-            detail = f"whoever has {each.twin_id} has not signed, so you cannot see its condition"
+    known = {condition.twin_id for condition in conditions}
+    for move in moves_in(operations):
+        if move.receiver == member and not move.is_sale and move.twin_id not in known:
+            detail = f"whoever has {move.twin_id} has not signed, so you cannot see its condition"
             advice = "Accept it after that member has approved it too, or decline it."
             raise LedgerError(Code.BAD_HAND_OVER, detail, next_step=advice)
 
@@ -32,7 +32,7 @@ def require_no_alarm(
     advice = f"Hand it over without a second key. Then {receiver} gets an offer, and looks first."
     if text := " ".join(line for condition in conditions for line in condition.alarm_sentences):
         raise LedgerError(Code.ALARM_UNSEEN, text.removesuffix("."), next_step=advice)
-    known = {it.twin_id: it for it in conditions}
+    known = {twin_condition.twin_id: twin_condition for twin_condition in conditions}
     for twin_id in twin_ids:
         if (it := known.get(twin_id)) is None:
             detail = f"you may not read all of {twin_id}, so it may have open alarms"
@@ -54,16 +54,19 @@ def check_seen(
     Without `seen`, a hand-over stops at any open alarm. A sale only warns, since programs that
     approve one may know nothing of conditions.
     """
-    moves = [each for each in moves_in(operations) if each.receiver == member]
-    taken = {each.twin_id for each in moves}
-    held = {each.twin_id for each in moves if not each.is_sale}
-    own, findings = [each for each in conditions if each.twin_id in taken], []
-    for each in own:
-        if each.alarm_height > (seen or 0):
-            text = " ".join(each.alarm_sentences)
-            if seen is not None or each.twin_id in held:
+    moves = [move for move in moves_in(operations) if move.receiver == member]
+    taken = {move.twin_id for move in moves}
+    held = {move.twin_id for move in moves if not move.is_sale}
+    own = [twin_condition for twin_condition in conditions if twin_condition.twin_id in taken]
+    findings = []
+    for condition in own:
+        if condition.alarm_height > (seen or 0):
+            text = " ".join(condition.alarm_sentences)
+            if seen is not None or condition.twin_id in held:
                 raise LedgerError(Code.ALARM_UNSEEN, text.removesuffix("."))
-            findings.append(Finding("ALARM_OPEN", text, twin=each.twin_id))
+            findings.append(Finding("ALARM_OPEN", text, twin=condition.twin_id))
     if seen is None:
-        findings += [Finding("CONDITION", it, Weight.NOTE) for it in limit_sentences(own)]
+        findings += [
+            Finding("CONDITION", sentence, Weight.NOTE) for sentence in limit_sentences(own)
+        ]
     return findings

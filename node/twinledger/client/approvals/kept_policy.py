@@ -19,21 +19,24 @@ _TWINS_MAX: Final = 20
 
 async def kept_policy_warnings(session: Session, operations: Sequence[Operation]) -> list[Finding]:
     """Returns the warnings for the transfers among some operations, by one node's word."""
-    transfers = [each.transfer_twin for each in operations if each.HasField("transfer_twin")]
-    warnings, unseen = [], {each.twin_id for each in transfers}
+    transfers = [
+        operation.transfer_twin for operation in operations if operation.HasField("transfer_twin")
+    ]
+    warnings = []
+    unseen = {transfer_twin.twin_id for transfer_twin in transfers}
     reads = PlainReads(session)
     async with best_effort(session, None):
         for transfer in transfers[:_TWINS_MAX]:
             if (policy := await visible_policy(reads, transfer.twin_id)) is None:
                 continue
-            others = (each for each in policy.rules if _is_against(each, transfer.new_owner))
+            others = (rule for rule in policy.rules if _is_against(rule, transfer.new_owner))
             entries: list[Rule | SignOff] = [*others, *policy.sign_offs]
-            if kept := [_text(each) for each in entries if in_force(each, session.time.now_us)]:
+            if kept := [_text(entry) for entry in entries if in_force(entry, session.time.now_us)]:
                 text = f"The policy of {transfer.twin_id} stays with a transfer: {some(kept)}."
                 warnings.append(Finding("POLICY_STAYS", text, twin=transfer.twin_id))
             twin = await reads.twin(transfer.twin_id, None)
             warnings += kept_content(twin.id, twin.contents, transfer.new_owner)
-            series = [each.name for each in twin.private_series]
+            series = [private_series.name for private_series in twin.private_series]
             warnings += kept_series(twin.id, series, transfer.new_owner)
             if not policy.partial:
                 unseen.discard(transfer.twin_id)

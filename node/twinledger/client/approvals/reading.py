@@ -37,7 +37,8 @@ class ApprovalReads:
             raise LedgerError(Code.APPROVAL_NOT_FOUND, f"approval {number}")
         question = request(pb.PreviewApprovalRequest, number=number, record_only=not with_preview)
         question.with_conditions = with_conditions
-        light, key = self._light, approval_key(number)
+        light = self._light
+        key = approval_key(number)
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[Approval, ApprovalPreview]:
             try:
@@ -64,7 +65,7 @@ class ApprovalReads:
         self, changes: Sequence[Operation], timeout_seconds: float | None
     ) -> tuple[TwinCondition, ...]:
         """Returns those of the twins that some operations would move, if the caller reads them."""
-        raw = [each.SerializeToString() for each in changes]
+        raw = [change.SerializeToString() for change in changes]
         question = request(pb.PreviewApprovalRequest, operations=raw, with_conditions=True)
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[TwinCondition, ...]:
@@ -80,9 +81,9 @@ class ApprovalReads:
         )
         while True:
             page, question.before_number = await self._session.read(partial(self._page, question))
-            for each in page:
-                if each.status is ApprovalStatus.OPEN or not open_only:
-                    yield each
+            for approval in page:
+                if approval.status is ApprovalStatus.OPEN or not open_only:
+                    yield approval
             if not question.before_number:
                 return
 
@@ -90,9 +91,13 @@ class ApprovalReads:
         self, question: pb.ListApprovalsRequest, node: RemoteNode, seconds: float
     ) -> tuple[list[Approval], int]:
         page = await node.consortium.ListApprovals(question, timeout=seconds)
-        numbers, height = [each.number for each in page.approvals], page.height
-        bound, next_number = question.before_number or 2**64, page.next_before_number
-        if numbers != sorted({it for it in numbers if next_number <= it < bound}, reverse=True):
+        numbers = [listed_approval.number for listed_approval in page.approvals]
+        height = page.height
+        bound = question.before_number or 2**64
+        next_number = page.next_before_number
+        if numbers != sorted(
+            {number for number in numbers if next_number <= number < bound}, reverse=True
+        ):
             raise _unproven("its approvals are out of order")
         if next_number >= bound:
             raise _unproven("its pages do not advance")
@@ -101,10 +106,13 @@ class ApprovalReads:
             values, height = await self._light.state(keys, seconds, min_height=height)
             if max(next_number, *numbers, 0) > approval_count(values[COUNT_KEY]):
                 raise _unproven("it lists an approval that is not there")
-            for each in page.approvals:
-                each.record = values[approval_key(each.number)] or b""
+            for approval in page.approvals:
+                approval.record = values[approval_key(approval.number)] or b""
         now_us = self._session.time.now_us
-        return [Approval.from_message(each, height, now_us) for each in page.approvals], next_number
+        return [
+            Approval.from_message(listed_approval, height, now_us)
+            for listed_approval in page.approvals
+        ], next_number
 
 
 def _is_not_found(error: Exception, node: RemoteNode) -> bool:

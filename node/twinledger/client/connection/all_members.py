@@ -77,5 +77,5 @@ async def confirmed_height(
     nodes: Nodes, read: Callable[[RemoteNode, float], Awaitable[tuple[int, None]]], seconds: float
 ) -> int:
     """Returns the greatest height that more than f members have reached; 0 if too few answer."""
-    heights = sorted(each.height for each in await ask_all(nodes, read, seconds))
+    heights = sorted(answer.height for answer in await ask_all(nodes, read, seconds))
     return heights[-nodes.needed] if len(heights) >= nodes.needed else 0

@@ -113,7 +113,8 @@ class Refusals:
         by = self._best()
         if by is None:
             return None
-        refusal, agreeing = self._refused[by], self._agreeing(by)
+        refusal = self._refused[by]
+        agreeing = self._agreeing(by)
         if isinstance(refusal, NoEffect) and self._undecided - {node.address for node in agreeing}:
             # A silent or busy node may have the transaction, or get it from a liar later.
             return LedgerError(refusal.code, f"{refusal.detail}; only {_say_so(agreeing)}")
@@ -138,7 +139,9 @@ class Refusals:
 
     def _agreeing(self, node: RemoteNode) -> list[RemoteNode]:
         """Returns the nodes that gave the same refusal as `node`, including itself."""
-        return [other for other, each in self._refused.items() if _same(each, self._refused[node])]
+        return [
+            other for other, error in self._refused.items() if _same(error, self._refused[node])
+        ]
 
     def _members(self, nodes: Collection[RemoteNode]) -> int:
         return len({self._nodes.member_of(node.endpoint) for node in nodes})
@@ -284,7 +287,8 @@ class Attempts:
         tries: dict[asyncio.Task[Answer], RemoteNode] = {}
         try:
             while True:
-                begun, first = first or self._next(attempt, tries.values()), None
+                begun = first or self._next(attempt, tries.values())
+                first = None
                 spent = begun.seconds if begun else 0.0
                 if begun is not None:
                     seconds = min(ATTEMPT_SECONDS - spent, self._deadline.remaining)
@@ -371,6 +375,6 @@ class Attempts:
         with suppress(TimeoutError):
             async with asyncio.timeout(self._deadline.remaining):
                 errors = await self._nodes.tls_errors()
-            self._tls_error = next((each for each in errors if each is not None), None)
+            self._tls_error = next((error for error in errors if error is not None), None)
             if self._tls_error is not None and None not in errors:
                 raise self._tls_error

@@ -89,7 +89,9 @@ def endpoints_of(profile: Profile) -> list[Endpoint]:
     """
     return [
         Endpoint(node.client_address, certificate, node.node_id)
-        for node in sorted(profile.nodes, key=lambda each: each.node_id != profile.first_node)
+        for node in sorted(
+            profile.nodes, key=lambda trusted_node: trusted_node.node_id != profile.first_node
+        )
         for certificate in ((None,) if profile.insecure else reversed(node.certificates))
     ]
 
@@ -101,9 +103,11 @@ def endpoints_named(name: str, endpoints: Iterable[Endpoint]) -> list[Endpoint]:
         LedgerError: NO_SUCH_NODE, listing the known nodes.
     """
     candidates = list(endpoints)
-    matching = [each for each in candidates if name in (each.node_id, each.address)]
+    matching = [
+        candidate for candidate in candidates if name in (candidate.node_id, candidate.address)
+    ]
     if not matching:
-        names = dict.fromkeys(each.name for each in candidates)
+        names = dict.fromkeys(candidate.name for candidate in candidates)
         raise LedgerError(Code.NO_SUCH_NODE, f"{name}; known are {', '.join(names)}")
     return matching
 
@@ -300,10 +304,12 @@ class Nodes:
     ) -> Endpoint | None:
         """Dials the first node, soon four more, then sixteen; returns the first that connects."""
         pause, more = (PATIENCE_SECONDS, 1) if chosen else (HEAD_START_SECONDS, 4)
-        waiting, count = self._endpoints.copy(), 1
+        waiting = self._endpoints.copy()
+        count = 1
         while waiting or tries:
             tries |= {asyncio.create_task(self._connects(each)): each for each in waiting[:count]}
-            waiting, count = waiting[count:], more * count
+            waiting = waiting[count:]
+            count = more * count
             ended, _ = await asyncio.wait(
                 tries, timeout=pause if waiting else None, return_when=asyncio.FIRST_COMPLETED
             )
@@ -363,7 +369,9 @@ class Nodes:
     def learn(self, endpoints: Iterable[Endpoint]) -> None:
         """Appends the endpoints that are not known yet."""
         existing = set(self._endpoints)
-        self._endpoints += [each for each in dict.fromkeys(endpoints) if each not in existing]
+        self._endpoints += [
+            endpoint for endpoint in dict.fromkeys(endpoints) if endpoint not in existing
+        ]
 
     def follow(self, endpoints: Iterable[Endpoint]) -> None:
         """Replaces the endpoints, keeping the order of those that remain and appending new ones.
@@ -372,10 +380,12 @@ class Nodes:
         certificate or address keeps its position.
         """
         wanted = dict.fromkeys(endpoints)
-        remaining = [each for each in self._endpoints if each in wanted]
-        order = {each.name: -number for number, each in enumerate(reversed(self._endpoints))}
+        remaining = [endpoint for endpoint in self._endpoints if endpoint in wanted]
+        order = {
+            endpoint.name: -number for number, endpoint in enumerate(reversed(self._endpoints))
+        }
         ordered = sorted(
-            dict.fromkeys([*remaining, *wanted]), key=lambda each: order.get(each.name, 1)
+            dict.fromkeys([*remaining, *wanted]), key=lambda endpoint: order.get(endpoint.name, 1)
         )
         self._endpoints = ordered or self._endpoints
 

@@ -72,14 +72,16 @@ class ReadStream[Request, Answer]:
         self._answered_at.clear()
 
     def _is_rapid(self) -> bool:
-        now, times = time.monotonic(), self._answered_at
+        now = time.monotonic()
+        times = self._answered_at
         return len(times) == RAPID_READS and self._single_until <= now < times[0] + RAPID_SECONDS
 
     async def _streamed(
         self, request: Request, call: "grpc.aio.StreamStreamCall[Request, Answer]"
     ) -> Answer | None:
         """Returns the stream's answer, or closes it: a late answer must not reach the next read."""
-        is_first, answer = self._call is None, None
+        is_first = self._call is None
+        answer = None
         self._call, self._is_busy = call, True
         try:
             if is_first:

@@ -65,7 +65,8 @@ class ReadTokens:
         Raises:
             NotSigned: the key failed.
         """
-        identity, key = self.identity, (node, method)
+        identity = self.identity
+        key = (node, method)
         if identity is None:
             return ()
         if key in self._pending:  # until its calls have started, which no later one may overtake

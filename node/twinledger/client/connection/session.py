@@ -238,7 +238,8 @@ class Session:
 
     async def _check_seen_height(self, node: RemoteNode) -> None:
         """Checks whether the seen height really exists, which needs a leader's confirmation."""
-        request, claimed = ledger_service_pb2.GetReadHeightRequest(), self.seen.height
+        request = ledger_service_pb2.GetReadHeightRequest()
+        claimed = self.seen.height
         newest = (await node.ledger.GetReadHeight(request, timeout=LATE_SECONDS)).height
         if newest < claimed:  # so far only the leader says so
             executed = await confirmed_height(self.nodes, _executed, LATE_SECONDS)

@@ -121,13 +121,16 @@ class SharedReads[Request, Answer]:
     def _send_after(self, seconds: float) -> None:
         if self._timer is not None:
             self._timer.cancel()
-        loop, send = asyncio.get_running_loop(), self._send_all
+        loop = asyncio.get_running_loop()
+        send = self._send_all
         self._timer = loop.call_later(seconds, send) if seconds else loop.call_soon(send)
 
     def _send_all(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
-        calls, self._gathering, self._timer = self._gathering.values(), {}, None
+        calls = self._gathering.values()
+        self._gathering = {}
+        self._timer = None
         for call in calls:
             reads = {future: each for future, each in call.reads.items() if not future.done()}
             if len(reads) == 1:

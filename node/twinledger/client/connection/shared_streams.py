@@ -182,7 +182,8 @@ class _Stream:
 
     async def run(self) -> None:
         """Opens the stream, and keeps it until it is of no more use."""
-        final_status, tasks = FinalStatus(), list[asyncio.Task[None]]()
+        final_status = FinalStatus()
+        tasks = list[asyncio.Task[None]]()
         try:
             # The type stubs only know the variant that takes an iterator.
             call = await started(self.node.ledger.SubmitStream())  # type: ignore[call-arg]
@@ -217,7 +218,8 @@ class _Stream:
         A stream that answers nothing for as long as an attempt may take is given up, because new
         transactions would keep it open for ever.
         """
-        before, now = self._checked_at, time.monotonic()
+        before = self._checked_at
+        now = time.monotonic()
         self._checked_at = now
         for streamed in chain(self.written.values(), self.unwritten):
             if streamed.sent_at > now - SLOW_SECONDS:
@@ -239,12 +241,14 @@ class _Stream:
                 self.written[sequence], streamed.sequence = streamed, sequence
                 streamed.message = number
                 sequence += 1
-            raws, wait_for = [each.raw for each in message], message[0].wait_for
+            raws = [each.raw for each in message]
+            wait_for = message[0].wait_for
             await call.write(pb.SubmitStreamRequest(transactions=raws, wait_for=wait_for))
 
     def _next_message(self) -> list[Streamed]:
         """Returns the oldest transactions that fit one message and wait for the same stage."""
-        message, size = list[Streamed](), 0
+        message = list[Streamed]()
+        size = 0
         for streamed in islice(self.unwritten, MESSAGE_TRANSACTIONS_MAX):
             size += len(streamed.raw)
             if message and (
@@ -285,7 +289,8 @@ class SharedStreams:
     @property
     def is_busy(self) -> bool:
         """Whether submissions are so many, at once or in a row, that they should share streams."""
-        now, begun_at = time.monotonic(), self._begun_at
+        now = time.monotonic()
+        begun_at = self._begun_at
         is_rapid = len(begun_at) == RAPID_CALLS and now - begun_at[0] < RAPID_SECONDS
         return (is_rapid or self.calls >= BUSY_CALLS) and now >= self._single_until
 

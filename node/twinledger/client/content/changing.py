@@ -30,21 +30,27 @@ class Selection:
 
     def __init__(self, twin: Twin, name: str, member: str, limits: Limits, authors: int) -> None:
         self.twin: Twin = twin
-        self._name, self._limits, self._authors = name, limits, authors
+        self._name = name
+        self._limits = limits
+        self._authors = authors
         self._records = selecting.records_named(twin, name)
         self.series: NamedSeries = NamedSeries(twin, name, member, limits, authors)
-        self.contents: list[Content] = [each for each in self._records if not each.erased]
+        self.contents: list[Content] = [record for record in self._records if not record.erased]
         self._of_buyer: Sequence[Content] = ()
         if self.series.former_owner and self.series.periods:
             # Content goes with the twin, and its refusal would stop the rest.
-            self._of_buyer, self.contents = self.contents, []
+            self._of_buyer = self.contents
+            self.contents = []
 
     def sharing(
         self, readers: frozenset[str], keep_days: int | None, *, makes_private: bool
     ) -> list[list[Operation]]:
         """Returns the transactions of `Contents.share`."""
-        name, is_series = self._name, bool(self.series.records) or makes_private
-        tops = {each.path.partition("/")[0] + "/" for each in (*self.contents, *self._of_buyer)}
+        name = self._name
+        is_series = bool(self.series.records) or makes_private
+        tops = {
+            content.path.partition("/")[0] + "/" for content in (*self.contents, *self._of_buyer)
+        }
         if len(tops := tops | ({TOP} if is_series else set())) > 1:
             # Sharing cannot be taken back, so a name must not reach further than it was meant to.
             choices = " or ".join(top + name for top in sorted(tops))
@@ -63,9 +69,13 @@ class Selection:
     def unsharing(self, readers: frozenset[str]) -> list[list[Operation]]:
         """Returns the transactions of `Contents.unshare`."""
         self._require_any()
-        twin_id, changes, of_contents = self.twin.id, [], readers
+        twin_id = self.twin.id
+        changes = []
+        of_contents = readers
         if self.series.periods:
-            of_contents = readers & {one for each in self.contents for one in each.readers}
+            of_contents = readers & {
+                reader for content in self.contents for reader in content.readers
+            }
             if not readers or readers - of_contents - self.series.readers:
                 present = ", ".join(sorted(self.series.readers))
                 detail = f"the readers of {self._name} of {twin_id} are {present}"
@@ -83,7 +93,7 @@ class Selection:
             raise LedgerError(Code.CONTENT_NOT_FOUND, f"{self._name or twin.id}; {left[0]}")
         self._require_any()
         warn([*left, *self.series.unreached(), *self._still_stored([])])
-        erasures = [operations.erase_content(twin.id, each.path) for each in self.contents]
+        erasures = [operations.erase_content(twin.id, content.path) for content in self.contents]
         most = limits.max_block_work // (_ERASURE_WORK * self._authors)
         count = max(1, min(limits.max_operations, most))
         parts = [erasures[start : start + count] for start in range(0, len(erasures), count)]
@@ -103,18 +113,22 @@ class Selection:
             for member in sorted(named_holders(readers))
             if (others := sorted(each for each in staying if is_holder([each], member)))
         ]
-        legs = (it for each in self.series.periods.values() for it in each if it.named)
+        legs = (
+            binding for each in self.series.periods.values() for binding in each if binding.named
+        )
         if any(map(is_custodian, staying)):
             texts += [
                 f"{member} reads again as the custodian, after the next hand-over to it or the"
                 " next change of readers. To prevent that, remove the reader custodian."
-                for member in sorted(named_holders(readers) & {it.custodian for it in legs})
+                for member in sorted(named_holders(readers) & {leg.custodian for leg in legs})
             ]
-        if public := [each.name for each in self.twin.series if each.name in self.series.periods]:
+        if public := [
+            series.name for series in self.twin.series if series.name in self.series.periods
+        ]:
             texts.append(f"every member keeps the earlier public samples of {', '.join(public)}.")
         return self._still_stored(texts)
 
     def _still_stored(self, texts: list[str]) -> list[Finding]:
-        if paths := ", ".join(each.path for each in self._of_buyer):
+        if paths := ", ".join(content.path for content in self._of_buyer):
             texts = [*texts, f"these went to {self.twin.owner} with the twin, and stay: {paths}."]
         return findings("STILL_STORED", texts, twin=self.twin.id)

@@ -226,7 +226,9 @@ class Contents:
     ) -> list[OpenedContent]:
         """Returns a twin's files that are not erased. One that cannot be read has an `error`."""
         twin = await self._twin(twin_id, timeout_seconds)
-        files = [each for each in twin.contents if is_file(each.path) and not each.erased]
+        files = [
+            content for content in twin.contents if is_file(content.path) and not content.erased
+        ]
         return await self._opener.records(files, timeout_seconds, is_past=False)
 
     async def fetch(
@@ -272,7 +274,7 @@ class Contents:
         """
         references = list(references)
         opened = await self._opener.open(dict.fromkeys(references, frozenset()), timeout_seconds)
-        return [opened[each] for each in references]
+        return [opened[reference] for reference in references]
 
     def read(
         self,
@@ -417,7 +419,10 @@ class Contents:
         authors: Sequence[Identity],
         dry_run: bool,
     ) -> TransactionReceipt | Simulation:
-        return [await self._writer.apply(it, seconds, authors, dry_run) for it in transactions][-1]
+        return [
+            await self._writer.apply(transaction, seconds, authors, dry_run)
+            for transaction in transactions
+        ][-1]
 
     async def status(
         self, twin_id: TwinName, name: PathName = "", *, timeout_seconds: Seconds | None = None
@@ -434,16 +439,16 @@ class Contents:
         if name and not contents:
             raise LedgerError(Code.CONTENT_NOT_FOUND, f"{name} of {twin_id}")
         state = await self._reads.consortium(timeout_seconds, allow_uncertified=False)
-        members = {each.member for content in contents for each in content.holders}
+        members = {holder.member for content in contents for holder in content.holders}
         keys = {
-            one: await content_status.witness_keys(self._reads, state.consortium, one)
-            for one in members
+            member: await content_status.witness_keys(self._reads, state.consortium, member)
+            for member in members
         }
         inquiries = [
             content_status.Inquiry(self._session, state.consortium, keys, twin, one)
             for one in contents
         ]
-        return [await each.run(self._opener.holders, timeout_seconds) for each in inquiries]
+        return [await inquiry.run(self._opener.holders, timeout_seconds) for inquiry in inquiries]
 
     async def wait(
         self, twin_id: TwinName, name: PathName = "", *, timeout_seconds: Seconds | None = None
@@ -467,7 +472,8 @@ class Contents:
         if wait:
             return await self._settled(lambda: self.holders(twin_id, name), timeout_seconds)
         twin = await self._twin(twin_id, timeout_seconds)
-        series, statuses = selecting.series_named(twin, name), list[ContentStatus | SeriesStatus]()
+        series = selecting.series_named(twin, name)
+        statuses = list[ContentStatus | SeriesStatus]()
         if not series or selecting.records_named(twin, name):
             statuses += await self.status(twin_id, name, timeout_seconds=timeout_seconds)
         if series:
@@ -490,10 +496,11 @@ class Contents:
     async def _settled[Status: ContentStatus | SeriesStatus](
         self, ask: Callable[[], Awaitable[list[Status]]], seconds: float | None
     ) -> list[Status]:
-        patience, pause = Patience(self._session, seconds), _POLL_SECONDS_MIN
+        patience = Patience(self._session, seconds)
+        pause = _POLL_SECONDS_MIN
         while True:
             statuses = await ask()
-            if not patience.remaining or all(each.settled for each in statuses):
+            if not patience.remaining or all(status.settled for status in statuses):
                 return statuses
             await asyncio.sleep(min(pause, patience.remaining))
             pause = min(2 * pause, _POLL_SECONDS_MAX)
@@ -519,7 +526,8 @@ class Contents:
         self, twin_id: str, path: str, number: int, seconds: float | None
     ) -> tuple[Reference, frozenset[str]]:
         """Returns a version of a path (0: the newest) and its holders, from the ledger."""
-        twin, label = await self._twin(twin_id, seconds), f"{path} of {twin_id}"
+        twin = await self._twin(twin_id, seconds)
+        label = f"{path} of {twin_id}"
         content = next((each for each in twin.contents if each.path == path), None)
         if content is None:
             raise LedgerError(Code.CONTENT_NOT_FOUND, label)
@@ -528,7 +536,7 @@ class Contents:
         holders = frozenset(content.present_holders)
         if self._opener.holders.own not in holders:
             state = await self._reads.consortium(seconds, allow_uncertified=False)
-            if holders.isdisjoint(each.name for each in state.consortium.members):
+            if holders.isdisjoint(member.name for member in state.consortium.members):
                 raise LedgerError(Code.CONTENT_LOST, f"every holder of {label} has left")
             raise LedgerError(Code.NOT_A_READER, label)
         if number in (0, content.number):
@@ -595,7 +603,7 @@ async def sharing(
     selection = await selected(contents, twin_id, _not_empty(name), seconds, authors)
     if selection.series.periods:
         state = await contents._reads.consortium(seconds, allow_uncertified=True)  # noqa: SLF001
-        selection.series.note_members({each.name for each in state.consortium.members})
+        selection.series.note_members({member.name for member in state.consortium.members})
     readers = frozenset(readers)
     transactions = selection.sharing(readers, days, makes_private=make_private)
     if share_exposure.needs_share_check(twin_id):
@@ -622,7 +630,9 @@ async def unsharing(
     own = contents._opener.holders.own  # noqa: SLF001 - its own module
     readers = frozenset(readers)
     transactions = selection.unsharing(readers)
-    removed = frozenset(one for each in transactions[0] for one in each.share_content.remove)
+    removed = frozenset(
+        one for operation in transactions[0] for one in operation.share_content.remove
+    )
     if own in holders_of(removed):
         for status in await contents.status(twin_id, name, timeout_seconds=seconds):
             content_status.require_handed_over(status, own, removed)

@@ -52,9 +52,11 @@ class Download:
         lies: dict[RemoteNode, LedgerError] = {}
         self._patience.note_progress()
         while True:
-            failures, start, refusal = list(lies.values()), index, None
+            failures = list(lies.values())
+            start = index
+            refusal = None
             nodes = self._holders.nodes(self._members)
-            for node in [each for each in nodes if each not in lies]:
+            for node in [remote_node for remote_node in nodes if remote_node not in lies]:
                 if refusal and not self._holders.is_own(node):
                     break
                 try:

@@ -46,7 +46,8 @@ def put_by(update: TwinUpdate) -> Wanted:
     """Returns the version that an update put, or nothing if it is of another kind."""
     if update.kind != "put_content":
         return {}
-    put, author = update.operation.put_content, update.origin.authors[0]
+    put = update.operation.put_content
+    author = update.origin.authors[0]
     reference = Reference(names.twin_id(update.twin_id), put.path, author, put.commitment)
     return {reference: holders_of(put.readers)}
 
@@ -66,16 +67,18 @@ class Opener:
 
     def note(self, twin: Twin) -> None:
         """Remembers which of a twin's properties are private."""
-        every = [each.path for each in twin.contents]
+        every = [content.path for content in twin.contents]
         self.private.note(twin.id, private_paths_of(twin, self.holders.own), instead_of=every)
 
     async def twin(self, twin: Twin, timeout_seconds: float | None, *, is_past: bool) -> Twin:
         """Returns a twin with its private values. One without any costs no call."""
         if not twin.contents:
             return twin
-        private = [each for each in twin.contents if not (each.erased or is_file(each.path))]
+        private = [
+            content for content in twin.contents if not (content.erased or is_file(content.path))
+        ]
         if is_past:  # what was public then may be private again
-            self.private.note(twin.id, [each.path for each in private])
+            self.private.note(twin.id, [content.path for content in private])
         else:
             self.note(twin)
         opened = await self.records(private, timeout_seconds, is_past=is_past)
@@ -91,7 +94,7 @@ class Opener:
         self, contents: Sequence[Content], seconds: float | None, *, is_past: bool
     ) -> list[OpenedContent]:
         """Opens the version that each record names, asking each node once."""
-        wanted = {each.reference: frozenset(each.present_holders) for each in contents}
+        wanted = {content.reference: frozenset(content.present_holders) for content in contents}
         # A past record says nothing about who may read today.
         asked = {key: each for key, each in wanted.items() if is_past or self.holders.own in each}
         opened = await self._once(asked, seconds)
@@ -114,18 +117,19 @@ class Opener:
                         continue
                     waiting.append(update)
                     if is_endless or len(waiting) == REFERENCES_MAX:
-                        batch, waiting = waiting, []
-                        for each in await self._filled(batch):
-                            yield each
+                        batch = waiting
+                        waiting = []
+                        for twin_update in await self._filled(batch):
+                            yield twin_update
             except LedgerError as error:
                 failure = error  # the updates before it are valid
-        for each in await self._filled(waiting):
-            yield each
+        for twin_update in await self._filled(waiting):
+            yield twin_update
         if failure is not None:
             raise failure
 
     async def _filled(self, updates: Sequence[TwinUpdate]) -> list[TwinUpdate]:
-        puts = [put_by(each) for each in updates]
+        puts = [put_by(twin_update) for twin_update in updates]
         opened = await self._once({key: put[key] for put in puts for key in put}, None)
         for reference in opened:
             self.private.note(reference.twin_id, [reference.path])
@@ -142,11 +146,12 @@ class Opener:
 
     async def open(self, wanted: Wanted, seconds: float | None) -> dict[Reference, OpenedContent]:
         """Opens versions, and tries again until the timeout while nodes are busy or down."""
-        search, patience = _Search(wanted), Patience(self._session, seconds)
+        search = _Search(wanted)
+        patience = Patience(self._session, seconds)
         while search.pending:
             await self._round(search, patience, ATTEMPT_SECONDS)
             if not await patience.pause(
-                each for key in search.pending for each in search.failures[key]
+                error for key in search.pending for error in search.failures[key]
             ):
                 break
         return search.results()
@@ -165,7 +170,8 @@ class Opener:
         search.failures = {each: [] for each in search.pending}
         members = frozenset[str]().union(*search.pending.values())
         for node in self.holders.nodes(members):
-            is_own, member = self.holders.is_own(node), self.holders.member(node)
+            is_own = self.holders.is_own(node)
+            member = self.holders.member(node)
             rest = [
                 key
                 for key, holders in search.pending.items()
@@ -187,7 +193,7 @@ class Opener:
         self, node: RemoteNode, references: Sequence[Reference], seconds: float
     ) -> Sequence[HeldContent]:
         request = ReadHeadersRequest(
-            references=[each.to_message() for each in references[:REFERENCES_MAX]],
+            references=[reference.to_message() for reference in references[:REFERENCES_MAX]],
             min_height=self._session.seen.height,
         )
         answers = (await node.content.ReadHeaders(request, timeout=seconds)).contents
@@ -262,7 +268,7 @@ class _Search:
 
     def results(self) -> dict[Reference, OpenedContent]:
         errors = {key: most_telling(key, self.failures[key]) for key in self.pending}
-        return self._ended | {key: OpenedContent(key, error=each) for key, each in errors.items()}
+        return self._ended | {key: OpenedContent(key, error=error) for key, error in errors.items()}
 
 
 def _checked(chain_id: bytes, reference: Reference, answer: HeldContent) -> OpenedContent:

@@ -48,9 +48,9 @@ def private_paths_of(twin: Twin, own: str) -> list[str]:
 
 def has_private_name(twin: Twin, series: str) -> bool:
     """Returns whether nodes refuse the samples of a series unless they are declared public."""
-    paths = {f"{each}/{series}" for each in Section}
+    paths = {f"{section}/{series}" for section in Section}
     paths -= {f"{each.section}/{each.path}" for each in twin.properties}
-    return any(overlap(path, each.path) for path in paths for each in twin.contents)
+    return any(overlap(path, content.path) for path in paths for content in twin.contents)
 
 
 async def own_twin(holders: Holders, twin_id: str) -> Twin | None:
@@ -106,9 +106,9 @@ class PrivatePaths:
 
     def note_public(self, twin_id: str, changes: Iterable[Change]) -> None:
         """Forgets the paths that some changes have made public."""
-        paths = [path_of(each) for each in changes if not each.delete]
+        paths = [path_of(change) for change in changes if not change.delete]
         known = self._by_twin.get(twin_id, ())
-        self.note(twin_id, (), [it for it in known if any(overlap(it, each) for each in paths)])
+        self.note(twin_id, (), [it for it in known if any(overlap(it, path) for path in paths)])
 
     def check(self, twin_id: str, changes: Iterable[Change]) -> None:
         """Raises PROPERTY_IS_PRIVATE for a change on, above or below a private property."""

@@ -14,19 +14,19 @@ from twinledger.core.twins.private.bindings import PrivateSeries
 
 def records_named(twin: Twin, name: str) -> list[Content]:
     """Returns the records at or below a name. As a full path, it means nothing else."""
-    exact = [each for each in twin.contents if not name or is_within(each.path, name)]
+    exact = [content for content in twin.contents if not name or is_within(content.path, name)]
     if exact and "/" in name:
         return exact
-    bare = [each for each in twin.contents if is_within(each.path.partition("/")[2], name)]
+    bare = [content for content in twin.contents if is_within(content.path.partition("/")[2], name)]
     return bare or exact
 
 
 def series_named(twin: Twin, name: str) -> list[PrivateSeries]:
     """Returns the private series at or below a name, which may begin with ``telemetry/``."""
     return [
-        each
-        for each in twin.private_series
-        if not name or is_within(each.name, name) or is_within(f"telemetry/{each.name}", name)
+        series
+        for series in twin.private_series
+        if not name or is_within(series.name, name) or is_within(f"telemetry/{series.name}", name)
     ]
 
 
@@ -34,7 +34,7 @@ def left_by_erasure(twin: Twin, name: str) -> list[Finding]:
     """Returns warnings about what an erasure at or below a name leaves in the twin."""
     keys = [
         *((each.section.value, each.path) for each in twin.properties),
-        *(("telemetry", each.name) for each in twin.series),
+        *(("telemetry", series.name) for series in twin.series),
     ]
     public = [
         f"{top}/{path}".removeprefix("reported/")

@@ -29,10 +29,12 @@ class Costed(NamedTuple):
 
 def series_named(twin: Twin, name: str) -> list[PrivateSeries]:
     """Returns the private series at or below a name. As a full path, it means nothing else."""
-    exact = [each for each in twin.private_series if not name or is_within(TOP + each.name, name)]
+    exact = [
+        series for series in twin.private_series if not name or is_within(TOP + series.name, name)
+    ]
     if exact and "/" in name:
         return exact
-    return [each for each in twin.private_series if is_within(each.name, name)] or exact
+    return [series for series in twin.private_series if is_within(series.name, name)] or exact
 
 
 def _readers(binding: SeriesBinding) -> set[str]:
@@ -50,30 +52,47 @@ class NamedSeries:
     """
 
     def __init__(self, twin: Twin, name: str, member: str, limits: Limits, authors: int) -> None:
-        self._twin, self._name, self._authors = twin, name.removeprefix(TOP), authors
+        self._twin = twin
+        self._name = name.removeprefix(TOP)
+        self._authors = authors
         self._work_max = limits.max_block_work // 4
         self.records: dict[str, PrivateSeries] = {
-            each.name: each for each in series_named(twin, name)
+            private_series.name: private_series for private_series in series_named(twin, name)
         }
-        every = [(each.name, it) for each in self.records.values() for it in each.bindings]
-        self.owner: str = member if any(it.owner == member for _, it in every) else twin.owner
+        every = [
+            (record.name, series_binding)
+            for record in self.records.values()
+            for series_binding in record.bindings
+        ]
+        self.owner: str = (
+            member
+            if any(series_binding.owner == member for _, series_binding in every)
+            else twin.owner
+        )
         self.periods: dict[str, list[SeriesBinding]] = {}
         self._of_others: list[SeriesBinding] = []
-        for series, it in every:
-            if not it.erased:
-                is_reached = it.owner == self.owner
-                (self.periods.setdefault(series, []) if is_reached else self._of_others).append(it)
+        for series, binding in every:
+            if not binding.erased:
+                is_reached = binding.owner == self.owner
+                (self.periods.setdefault(series, []) if is_reached else self._of_others).append(
+                    binding
+                )
         self.departed: set[str] = set()
         self.former_owner: str = "" if self.owner == twin.owner else self.owner
 
     @property
     def readers(self) -> set[str]:
         """The present readers of the periods that it reaches."""
-        return {one for each in self.periods.values() for it in each for one in _readers(it)}
+        return {
+            reader
+            for each in self.periods.values()
+            for binding in each
+            for reader in _readers(binding)
+        }
 
     def note_members(self, members: set[MemberName]) -> None:
         """Takes the consortium's present members."""
-        self.departed = {it for it in self.readers if named_holders([it]) - members}
+        self.departed = {reader for reader in self.readers if named_holders([reader]) - members}
 
     def sharing(self, readers: set[str], keep_days: int | None, *, adds: bool) -> list[Costed]:
         """Returns the bindings with more readers. With `adds`, the name becomes a private series.
@@ -112,7 +131,7 @@ class NamedSeries:
         names = [
             name
             for name, periods in self.periods.items()
-            if any(not readers.isdisjoint(_readers(each)) for each in periods)
+            if any(not readers.isdisjoint(_readers(period)) for period in periods)
         ]
         build = partial(operations.unshare_series, readers=readers, former_owner=self.former_owner)
         return [*self._in_parts(build, names)]
@@ -124,11 +143,13 @@ class NamedSeries:
 
     def unreached(self, readers: frozenset[str] | None = None) -> list[Finding]:
         """Returns a warning if other owners have periods, or such with one of some readers."""
-        periods = [it for it in self._of_others if not readers or readers & _readers(it)]
+        periods = [
+            binding for binding in self._of_others if not readers or readers & _readers(binding)
+        ]
         texts = [
             f"the private samples of the time in which {owner} has owned {self._twin.id} stay as"
             f" they are. Only {owner} can unshare or erase them."
-            for owner in sorted({each.owner for each in periods})
+            for owner in sorted({period.owner for period in periods})
         ]
         return findings("STILL_STORED", texts, twin=self._twin.id)
 
@@ -148,9 +169,14 @@ class NamedSeries:
     ) -> Iterator[Costed]:
         """Yields operations that each fit a transaction. One for a single series always does."""
         every = self._twin.private_series
-        lists = {(it.owner, it.readers, it.keep_days) for each in every for it in each.bindings}
-        base = 3_000 + 750 * len(lists) + sum(len(each.name) + 5 for each in every) // 8
-        part, work = list[str](), base
+        lists = {
+            (binding.owner, binding.readers, binding.keep_days)
+            for series in every
+            for binding in series.bindings
+        }
+        base = 3_000 + 750 * len(lists) + sum(len(series.name) + 5 for series in every) // 8
+        part = list[str]()
+        work = base
         for name in names:
             record = self.records[name].encode(bytes(16)) if name in self.records else b""
             more = 160 + self._authors * (75 + 25 * name.count("/")) + len(record) // 4
@@ -158,7 +184,8 @@ class NamedSeries:
             more += 4 * len(name)  # which keeps a transaction within the least limit on its bytes
             if part and (work + more > self._work_max or len(part) == SERIES_MAX):
                 yield Costed(build(self._twin.id, part), work)
-                part, work = [], base
+                part = []
+                work = base
             part.append(name)
             work += more
         if part:
@@ -169,7 +196,7 @@ def in_transactions(
     others: list[list[Operation]], costed: Sequence[Costed], limits: Limits
 ) -> list[list[Operation]]:
     """Returns transactions with these operations after the others; a single one if that fits."""
-    transactions = [[*each] for each in others if each]
+    transactions = [[*other] for other in others if other]
     work = 2_000 * len(transactions[-1]) if transactions else limits.max_block_work
     for each in costed:
         work += each.work

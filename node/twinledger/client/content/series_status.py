@@ -61,10 +61,11 @@ class SeriesInquiry:
 
     async def run(self, every: Sequence[PrivateSeries]) -> list[SeriesStatus]:
         """Returns the status of each series in each of its collections."""
-        members, statuses = [each.name for each in self.consortium.members], []
+        members = [member.name for member in self.consortium.members]
+        statuses = []
         for series in every:
             all_duties = series_duties(series, members, self.session.time.now_us)
-            for collection, group in groupby(all_duties, lambda each: each.collection):
+            for collection, group in groupby(all_duties, lambda duty: duty.collection):
                 duties = list(group)
                 if collection not in self._words:
                     self._words[collection] = await self._ask(collection, duties)
@@ -72,7 +73,8 @@ class SeriesInquiry:
         return statuses
 
     async def _ask(self, collection: str, duties: list[Duty]) -> dict[str, list[_Word]]:
-        words, answered = {each.member: list[_Word]() for each in duties}, 0
+        words = {duty.member: list[_Word]() for duty in duties}
+        answered = 0
         request = GetCollectionStatusRequest(
             collection=collection, twin_id=self.twin.id, min_height=self.twin.height
         )
@@ -84,11 +86,13 @@ class SeriesInquiry:
             except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
                 words[relay].append(_Word(None, None, self.holders.failure(node, error)))
                 continue
-            for member, answer in {each.member: each for each in response.holders}.items():
+            for member, answer in {holder.member: holder for holder in response.holders}.items():
                 if member in words:
                     words[member].append(await self._verified(collection, answer))
             answered += 1
-            if answered == _RELAYS or all(any(not it.error for it in of) for of in words.values()):
+            if answered == _RELAYS or all(
+                any(not word.error for word in of) for of in words.values()
+            ):
                 break
         return words
 
@@ -110,8 +114,8 @@ class SeriesInquiry:
     def _best(self, duty: Duty) -> SeriesHolder:
         silence = LedgerError(Code.ANSWER_UNPROVEN, f"no statement of {duty.member} was relayed")
         words = self._words[duty.collection][duty.member] or [_Word(None, None, silence)]
-        statuses = [self._judge(duty, each) for each in words]
-        return min(statuses, key=lambda each: (each.owes_deletion, each.error is not None))
+        statuses = [self._judge(duty, word) for word in words]
+        return min(statuses, key=lambda holder: (holder.owes_deletion, holder.error is not None))
 
     def _judge(self, duty: Duty, word: _Word) -> SeriesHolder:
         statement = word.statement
@@ -141,18 +145,23 @@ async def prove_erasure(
 
         return await session.read(attempt)
 
-    keys, signed = set[str](), Signed()
-    for each in statuses:
-        if isinstance(each, SeriesStatus):
-            key, about = private_leaf_key(each.series), each.collection
+    keys = set[str]()
+    signed = Signed()
+    for status in statuses:
+        if isinstance(status, SeriesStatus):
+            key = private_leaf_key(status.series)
+            about = status.collection
         else:
-            key, about = content_leaf_key(each.path), each.path
+            key = content_leaf_key(status.path)
+            about = status.path
         keys.add(key)
-        signed |= {(it.member, about): it.signed for it in each.holders if it.signed}
+        signed |= {
+            (holder.member, about): holder.signed for holder in status.holders if holder.signed
+        }
     bundles = [await prove(proofs.parts({twin_id: keys})), await prove(proofs.head())]
     head = bundles[1].proven.trusted
     present = {each.name for each in head.consortium.members} if head else set()
     if left := sorted({member for member, _ in signed} - present):
         bundles.append(await prove(proofs.state(DEAD_MEMBERS + each.encode() for each in left)))
-    raw = encode_erasure([each.raw for each in bundles], signed)
+    raw = encode_erasure([bundle.raw for bundle in bundles], signed)
     return proofs.Proof(raw, verify_erasure(raw, session.chain_id))

@@ -144,7 +144,9 @@ class Source:
 
     async def describe(self, report: Callable[[Progress], None]) -> Header:
         """Hashes the bytes chunk by chunk, so that the event loop goes on and can cancel it."""
-        header, hashes, size = Header.describe((), self.media_type, self.name), bytearray(), 0
+        header = Header.describe((), self.media_type, self.name)
+        hashes = bytearray()
+        size = 0
         for index in range(-(-self.size // CHUNK_BYTES)):
             part = Header.describe([await self.chunk(index)])
             hashes += part.chunks
@@ -161,7 +163,7 @@ def _unreadable(subject: object, error: OSError) -> LedgerError:
 
 def _telling_failure(failures: Sequence[LedgerError]) -> LedgerError:
     """Returns a node's refusal or, if no node answered, an error that names the rule."""
-    failure = min(failures, key=lambda each: each.code is Code.CONNECTION_LOST)
+    failure = min(failures, key=lambda error: error.code is Code.CONNECTION_LOST)
     if failure.code is not Code.CONNECTION_LOST:
         return failure
     step = "Private values and files go only to your own member's node. Repeat this when it is up."
@@ -178,10 +180,11 @@ def value_sources(changes: Sequence[Change], limits: Limits) -> list[Source]:
     Raises:
         LedgerError: BAD_REQUEST for no change or another kind; BAD_CONTENT for a large value.
     """
-    if not changes or not all(each.HasField("set") for each in changes):
+    if not changes or not all(property_change.HasField("set") for property_change in changes):
         detail = "private properties can only be set, and at least one; `content.erase` ends one"
         raise LedgerError(Code.BAD_REQUEST, detail)
-    sources, by_path = [], {}
+    sources = []
+    by_path = {}
     for change in changes:
         path = content_path(path_of(change), limits.max_path_depth)
         by_path[path] = values.from_wire(change.set, limits)
@@ -257,14 +260,17 @@ class Stager:
         self._session.check_private_write()
         if terms.observed_at is not None:
             check_clock("observed_at", stated_microseconds(terms.observed_at))
-        author, chain_id = self._author(), self._session.chain_id
+        author = self._author()
+        chain_id = self._session.chain_id
         named = await self.readers(terms.readers)
         twin = await self._twin(names.twin_id(twin_id), terms.timeout_seconds)
         # All are checked before any is sent.
         plans = [_plan(twin, each.path, named, self._holders.own) for each in sources]
         if twin is not None and not named:
             paths = {each.path for each in sources}
-            await self._require_chosen([each for each in twin.contents if each.path in paths])
+            await self._require_chosen(
+                [content for content in twin.contents if content.path in paths]
+            )
         if twin is not None:
             sources = await self._fitted(twin, sources, terms.timeout_seconds)
         puts: list[Operation] = []
@@ -302,7 +308,8 @@ class Stager:
 
         The ledger cannot check a private value, so a misfit is found here or not at all.
         """
-        model, fitted = None, []
+        model = None
+        fitted = []
         if not any(is_file(each.path) for each in sources):
             async with best_effort(self._session, seconds):
                 model = await self._writer.planner.models.get(twin.model)
@@ -333,10 +340,11 @@ class Stager:
         Raises:
             LedgerError: BAD_SUBJECT, BAD_READERS.
         """
-        readers, author = set(subjects), self._author()
+        readers = set(subjects)
+        author = self._author()
         own = f"member:{self._holders.own}"
         matching = {own, f"identity:{author}"}
-        if any(each.startswith(f"{own}:") for each in readers):
+        if any(reader.startswith(f"{own}:") for reader in readers):
             matching.update(subjects_of(author, await self._role(author)))
         if readers and readers.isdisjoint(matching):
             readers.add(own)
@@ -416,7 +424,8 @@ class _Upload:
         lifetime_us = 2 * _VALID_US + self._source.size * _US_PER_BYTE
         lifetime_us = min(lifetime_us, STAGING_US_MAX - HOUR_US)
         while staged.expires_at_us < clock.now_us + _VALID_US:
-            renewed, failures = replace(staged, expires_at_us=clock.now_us + lifetime_us), []
+            renewed = replace(staged, expires_at_us=clock.now_us + lifetime_us)
+            failures = []
             for node in await self._own_nodes():
                 if (failure := await self._try(node, renewed)) is None:
                     staged = renewed

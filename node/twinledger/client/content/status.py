@@ -60,8 +60,9 @@ class Inquiry:
         Raises:
             LedgerError: the first failure, if no node answers.
         """
-        keepers = [self._twin.owner, *(each.member for each in self._content.holders)]
-        patience, answered = Patience(self._session, timeout_seconds), 0
+        keepers = [self._twin.owner, *(holder.member for holder in self._content.holders)]
+        patience = Patience(self._session, timeout_seconds)
+        answered = 0
         request = GetContentStatusRequest(
             twin_id=self._twin.id, path=self._content.path, min_height=self._twin.height
         )
@@ -82,7 +83,7 @@ class Inquiry:
         return ContentStatus(self._content, tuple(self._best.values()))
 
     def _merge(self, answers: Iterable[HolderAnswer]) -> None:
-        by_member = {each.member: each for each in answers}
+        by_member = {answer.member: answer for answer in answers}
         for holder in self._content.holders:
             status = self._judge(holder, by_member.get(holder.member, HolderAnswer()))
             self._best[holder.member] = max(
@@ -90,7 +91,8 @@ class Inquiry:
             )
 
     def _judge(self, holder: Holder, answer: HolderAnswer) -> HolderStatus:
-        statement, error = None, from_message(answer.error) if answer.HasField("error") else None
+        statement = None
+        error = from_message(answer.error) if answer.HasField("error") else None
         if answer.HasField("statement"):
             try:
                 statement = self._verified(holder.member, answer.statement)
@@ -143,9 +145,9 @@ def require_handed_over(status: ContentStatus, own: str, removed: Collection[str
     content = status.content
     staying = holders_of(set(content.readers).difference(removed))
     having = {
-        each.member
-        for each in status.holders
-        if each.statement and each.statement.holds >= content.number
+        holder.member
+        for holder in status.holders
+        if holder.statement and holder.statement.holds >= content.number
     }
     if own in having and own not in staying and staying and having.isdisjoint(staying):
         detail = f"{own} would destroy {content.reference}, which no remaining holder has yet"

@@ -25,9 +25,11 @@ async def recountings_for(
         LedgerError: SAMPLE_NOT_FOUND if an old value is gone; HOUR_CHANGED for a pruned hour.
     """
     recountings = []
-    for message in (each.correct_samples for each in waiting if each.HasField("correct_samples")):
+    for message in (
+        operation.correct_samples for operation in waiting if operation.HasField("correct_samples")
+    ):
         changes = sample_changes(message)
-        times_us = frozenset(each.time_us for each in changes)
+        times_us = frozenset(change.time_us for change in changes)
         hours = SeriesHours(session, reads, message.twin_id, message.series, times_us=times_us)
         try:
             recountings.append(await Recounting.of(hours, changes))
@@ -36,11 +38,12 @@ async def recountings_for(
                 raise
             detail = f"{error.detail}, so whoever has a copy of them must ask for approval anew"
             raise LedgerError(Code.HOUR_CHANGED, detail) from error
-    for each in recountings:
-        each.others_us = frozenset(
+    for recounting in recountings:
+        recounting.others_us = frozenset(
             it.hour.totals.from_us
             for it in recountings
-            if (it.hours.twin_id, it.hours.series) == (each.hours.twin_id, each.hours.series)
+            if (it.hours.twin_id, it.hours.series)
+            == (recounting.hours.twin_id, recounting.hours.series)
         )
     return recountings
 
@@ -58,10 +61,10 @@ async def approve_with(
     """Presents the hours, sends an approver's answer with the last part; returns its receipt."""
     *others, last = recountings
     for attempt in range(_ATTEMPTS):
-        for each in recountings if attempt else ():
-            await each.catch_up()
-        for each in others:
-            await each.send([], commit)
+        for recounting in recountings if attempt else ():
+            await recounting.catch_up()
+        for other in others:
+            await other.send([], commit)
         await last.send([answer], commit)
         if not lacks_recount(last.receipts[-1]):
             break

@@ -34,7 +34,9 @@ async def firings_after(
 
     None stands for a transaction that is not known any more.
     """
-    wanted, firings, read = [*dict.fromkeys(transaction_ids)], list[Firing](), 0
+    wanted = [*dict.fromkeys(transaction_ids)]
+    firings = list[Firing]()
+    read = 0
     async with best_effort(session, None):
         for transaction_id in filter(None, wanted[:_TRANSACTIONS_MAX]):
             status = await get_transaction(
@@ -51,7 +53,10 @@ async def rules_of(session: Session, twin_id: str) -> dict[str, Definition]:
     """Returns the versions that bind a twin, by id; none if they cannot be read."""
     async with best_effort(session, None):
         bound = await twin_rules.reported(session, twin_id, None)
-        return {version_name(it.name, it.version): read_definition(it.definition) for it in bound}
+        return {
+            version_name(rule.name, rule.version): read_definition(rule.definition)
+            for rule in bound
+        }
     return {}
 
 
@@ -65,8 +70,9 @@ async def resting_on(
 
     `read` are the hours of those samples.
     """
-    unrelated, session = set[int](), hours.session
-    known = {it.totals.from_us: it.samples.times_us for it in read}
+    unrelated = set[int]()
+    session = hours.session
+    known = {hour.totals.from_us: hour.samples.times_us for hour in read}
     async with best_effort(session, None):
         for index, firing in enumerate(firings[:_TRANSACTIONS_MAX]):
             rule = rules.get(firing.rule)
@@ -78,10 +84,10 @@ async def resting_on(
 async def _may_rest_on(
     firing: Firing, rule: Definition, hours: SeriesHours, known: dict[int, list[int]]
 ) -> bool:
-    paths = [it.removeprefix(BEFORE) for it in rule.watched_paths]
+    paths = [watched_path.removeprefix(BEFORE) for watched_path in rule.watched_paths]
     if not all(it.startswith("telemetry/") for it in paths):  # a property may be derived from it
         return True
-    if not any(overlap(it, f"telemetry/{hours.series}") for it in paths):
+    if not any(overlap(path, f"telemetry/{hours.series}") for path in paths):
         return False
     if rule.second is None or rule.second.silent or not firing.events:
         return True
@@ -89,14 +95,14 @@ async def _may_rest_on(
     if origin is None or origin.effective_time_us >= origin.block_time_us:  # a fast clock's sample
         return True
     start_us = origin.effective_time_us - rule.second.duration_us
-    earlier_us = [it for it in hours.times_us if it <= origin.effective_time_us]
+    earlier_us = [time_us for time_us in hours.times_us if time_us <= origin.effective_time_us]
     if not earlier_us or (last_us := max(earlier_us)) >= start_us:
         return bool(earlier_us)
     if hour_of(start_us) not in known:
         known[hour_of(start_us)] = (await hours.read(hour_of(start_us))).samples.times_us
     later = {it for each in known.values() for it in each if last_us < it <= start_us}
     return len(later) <= any(
-        it.startswith(BEFORE) for each in rule.expressions for it in each.paths
+        path.startswith(BEFORE) for expression in rule.expressions for path in expression.paths
     )
 
 

@@ -99,7 +99,8 @@ class Wanted(NamedTuple):
         cls, time: Time, old: Value, value: Value = None, *, withdrawn: bool = False
     ) -> "Wanted":
         """Converts the arguments of a call; an error names the wrong one."""
-        time_us, values = sample_of(time, None)[0], []
+        time_us = sample_of(time, None)[0]
+        values = []
         for argument, content in (("old", old), ("value", value)):
             try:
                 values.append(sample_of(time, content)[1])
@@ -160,9 +161,9 @@ class SeriesCorrector:
                 " time. A rule's parties are needed only for the hour of the latest sample"
             )
         return [
-            it
-            for each in recountings
-            for it in (*await each.operations(), self._correction(each.changes))
+            operation
+            for recounting in recountings
+            for operation in (*await recounting.operations(), self._correction(recounting.changes))
         ]
 
     async def _begin(
@@ -172,19 +173,24 @@ class SeriesCorrector:
         if self.reason.isspace():
             raise LedgerError(Code.BAD_REQUEST, "a correction needs a reason that is not blank")
         twin = await self.reads.complete_twin(self.twin_id, self.timeout_seconds)
-        record = next((it for it in twin.private_series if it.name == self.series), None)
+        record = next(
+            (series for series in twin.private_series if series.name == self.series), None
+        )
         return twin, record, await self._typed(twin, wanted)
 
     async def _run_private(
         self, twin: Twin, record: PrivateSeries, wanted: list[Wanted], *, dry_run: bool
     ) -> Corrected | None:
         """Corrects private samples. Returns None if all are from when the series was public."""
-        times_us, seconds = {each.change.time_us for each in wanted}, self.timeout_seconds
+        times_us = {each.change.time_us for each in wanted}
+        seconds = self.timeout_seconds
         calls = holder_calls.HolderCalls(self.session, self.reads, seconds)
         hours = private_hours.PrivateHours(pages.SeriesPages(calls, twin.id, record))
         await hours.read(times_us)
         spans = [
-            range(it.earliest_us, it.latest_us + 1) for it in twin.series if it.name == self.series
+            range(series.earliest_us, series.latest_us + 1)
+            for series in twin.series
+            if series.name == self.series
         ]
         if public_us := {each for each in hours.absent_us for span in spans if each in span}:
             if public_us == times_us and current_consent().public:
@@ -194,7 +200,9 @@ class SeriesCorrector:
                 " every member would see; correct such samples by themselves, with --public"
             )
             raise LedgerError(Code.SERIES_IS_PRIVATE, detail)
-        by_hour, changes, doubts = defaultdict[int, list[Wanted]](list), [], list[str]()
+        by_hour = defaultdict[int, list[Wanted]](list)
+        changes = []
+        doubts = list[str]()
         for each in wanted:
             by_hour[hour_of(each.change.time_us)].append(each)
         for hour_us, own in sorted(by_hour.items()):
@@ -203,7 +211,7 @@ class SeriesCorrector:
             changes += resolved
         about = {"twin": twin.id, "path": f"telemetry/{self.series}"}
         warn(findings("CORRECTION_DOUBTFUL", doubts[:_NAMED_MAX], **about))
-        located = [(hours.take_slot(each), each) for each in changes]
+        located = [(hours.take_slot(change), change) for change in changes]
         query = self.writer, twin.id, self.series, located, self.reason, self.authors, seconds
         if receipts := await private_corrections.send_corrections(*query, dry_run=dry_run):
             await hours.check(changes, receipts)
@@ -221,41 +229,49 @@ class SeriesCorrector:
         times_us = frozenset(it.change.time_us for each in by_hour.values() for it in each)
         query = self.session, self.reads, self.twin_id, self.series
         hours = SeriesHours(*query, self.copy or Samples(), times_us)
-        recountings, sources = list[Recounting](), list[tuple[int, bytes] | None]()
+        recountings = list[Recounting]()
+        sources = list[tuple[int, bytes] | None]()
         doubts = list[str]()
         for hour_us in sorted(by_hour):
             hour = await hours.read(hour_us)
             changes = await self._resolved(twin, hour, by_hour[hour_us])
             doubts += self._doubts(twin, hour, changes)
-            sources += (hour.sources.get(sample_bytes(it.time_us, it.old)) for it in changes)
+            sources += (
+                hour.sources.get(sample_bytes(change.time_us, change.old)) for change in changes
+            )
             for part in in_corrections(changes, self.session.limits):
                 recountings.append(Recounting(hours, hour, part))
                 Cost.of(self._correction(part), self.session.limits)  # it raises if malformed
-        result = Corrected(tuple(it for each in recountings for it in each.changes))
+        result = Corrected(
+            tuple(change for recounting in recountings for change in recounting.changes)
+        )
         if not recountings:
             return result, [], []
-        corrections = [[self._correction(each.changes)] for each in recountings]
+        corrections = [[self._correction(recounting.changes)] for recounting in recountings]
         await self.writer.planner.history.check(corrections, self.timeout_seconds, dry_run=dry_run)
         about = {"twin": self.twin_id, "path": f"telemetry/{self.series}"}
         if rest := doubts[_NAMED_MAX:]:
             doubts[_NAMED_MAX:] = [
                 f"Likewise for {plural(len(rest), 'more sample')} of {self.series}."
             ]
-        if known := [each[0] for each in sources if each]:
+        if known := [source[0] for source in sources if source]:
             models = self.writer.planner.models
             doubts += await unit_warnings(self.session, models, twin, self.series, min(known))
         warn(findings("CORRECTION_DOUBTFUL", doubts, **about))
-        ids = [each and each[1] for each in sources]
+        ids = [source and source[1] for source in sources]
         firings, are_all = await firings_after(self.session, self.twin_id, ids)
         rules = await rules_of(self.session, self.twin_id) if firings else {}
-        firings = await resting_on(firings, rules, hours, [each.hour for each in recountings])
+        firings = await resting_on(
+            firings, rules, hours, [recounting.hour for recounting in recountings]
+        )
         warnings = firing_warnings(firings, rules) + ([] if are_all else [_RULES_UNKNOWN])
         result = replace(result, firings=tuple(firings))
         return result, recountings, findings("RULE_HAS_ACTED", warnings, **about)
 
     async def _typed(self, twin: Twin, wanted: Iterable[Wanted]) -> list[Wanted]:
         """Returns the changes with checked times, and with values as the model takes them."""
-        model, typed = await self.writer.planner.models.get(twin.model), []
+        model = await self.writer.planner.models.get(twin.model)
+        typed = []
 
         def fitted(time_us: int, given: Value) -> PropertyValue:
             value = sample_of(time_us, given)[1]
@@ -265,7 +281,8 @@ class SeriesCorrector:
 
         for change, names_old in wanted:
             time_us = sample_of(change.time_us, None)[0]
-            old, new = fitted(time_us, change.old), fitted(time_us, change.new)
+            old = fitted(time_us, change.old)
+            new = fitted(time_us, change.new)
             typed.append(Wanted(replace(change, time_us=time_us, old=old, new=new), names_old))
         return typed
 
@@ -276,8 +293,9 @@ class SeriesCorrector:
             free[time_us].append(recorded)
         changes = []
         for change, names_old in wanted:
-            time_us, values = change.time_us, free[change.time_us]
-            keys = [sample_bytes(time_us, each) for each in values]
+            time_us = change.time_us
+            values = free[change.time_us]
+            keys = [sample_bytes(time_us, value) for value in values]
             if not values:
                 raise await self._no_sample(twin, hour, time_us)
             has = f"{self._subject(time_us)} is {listing(map(value_phrase, values[:_NAMED_MAX]))}"
@@ -294,9 +312,11 @@ class SeriesCorrector:
 
     def _doubts(self, twin: Twin, hour: Hour, changes: Sequence[SampleChange]) -> Iterator[str]:
         """Yields a warning for each change that may not give the totals that the caller expects."""
-        times_us = {each.time_us for each in changes}
-        left = Counter(sample_bytes(*each) for each in hour.samples if each[0] in times_us)
-        left.subtract(sample_bytes(each.time_us, each.old) for each in changes)
+        times_us = {sample_change.time_us for sample_change in changes}
+        left = Counter(sample_bytes(*sample) for sample in hour.samples if sample[0] in times_us)
+        left.subtract(
+            sample_bytes(sample_change.time_us, sample_change.old) for sample_change in changes
+        )
         for change in changes:
             if copies := left.pop(sample_bytes(change.time_us, change.old), 0):
                 yield (
@@ -313,9 +333,9 @@ class SeriesCorrector:
 
     async def _no_sample(self, twin: Twin, hour: Hour, time_us: int) -> LedgerError:
         detail = f"{self._subject(time_us)} has no value"
-        span = next((each for each in twin.series if each.name == self.series), None)
-        changes = [it for each in hour.corrections for it in each.changes]
-        if any(each.withdrawn and each.time_us == time_us for each in changes):
+        span = next((series for series in twin.series if series.name == self.series), None)
+        changes = [change for correction in hour.corrections for change in correction.changes]
+        if any(change.withdrawn and change.time_us == time_us for change in changes):
             detail += " any more: it was withdrawn"
         elif hour.samples:
             nearest = sorted(hour.samples, key=lambda it: abs(it[0] - time_us))[:_NAMED_MAX]

@@ -68,7 +68,8 @@ class SeriesHours:
         Raises:
             LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED or SAMPLES_NEEDED.
         """
-        totals, key = await self._totals(self.reads, hour_us), (self.series, hour_us)
+        totals = await self._totals(self.reads, hour_us)
+        key = (self.series, hour_us)
         corrections = (await corrections_of_hours(self.reads, self.twin_id, {key: totals}))[key]
         hour = Hour(totals, Samples(), corrections, {})
         if totals.count:
@@ -81,7 +82,9 @@ class SeriesHours:
             hour = replace(hour, samples=samples)
         for correction in corrections:
             source = correction.version, correction.origin.transaction_id
-            for change in (each for each in correction.changes if not each.withdrawn):
+            for change in (
+                sample_change for sample_change in correction.changes if not sample_change.withdrawn
+            ):
                 hour.sources[sample_bytes(change.time_us, change.new)] = source
         return hour
 
@@ -98,7 +101,8 @@ class SeriesHours:
         if now.count <= before.count:
             return hour
         added = replace(now, count=now.count - before.count, first_version=before.last_version + 1)
-        new, old = await self._recorded(hour, added, (), before.digest), hour.samples
+        new = await self._recorded(hour, added, (), before.digest)
+        old = hour.samples
         samples = checked_samples(old.times_us + new.times_us, old.values + new.values)
         return replace(hour, totals=now, samples=samples)
 

@@ -45,26 +45,28 @@ async def _of_period(corrector: SeriesCorrector, from_us: int, to_us: int) -> li
     if to_us <= from_us:
         raise LedgerError(Code.BAD_REQUEST, "the period ends before it begins")
     query = corrector.session, corrector.reads, corrector.twin_id, corrector.series
-    subject, start = f"{corrector.series} of {corrector.twin_id}", Timestamp(from_us)
+    subject = f"{corrector.series} of {corrector.twin_id}"
+    start = Timestamp(from_us)
     try:
         reader = SeriesReader(*query, must_exist=True)
         samples = await reader.samples(start, Timestamp(to_us))
         pairs = [*zip(samples.times_us, samples.values, strict=True)]
     except LedgerError as error:
         twin = await corrector.reads.complete_twin(corrector.twin_id, corrector.timeout_seconds)
-        is_private = any(it.name == corrector.series for it in twin.private_series)
+        is_private = any(series.name == corrector.series for series in twin.private_series)
         if error.code is not Code.PRUNED or is_private:
             raise
-        hours, pairs = SeriesHours(*query, corrector.copy or Samples()), []
+        hours = SeriesHours(*query, corrector.copy or Samples())
+        pairs = []
         times_us = range(hour_of(from_us), hour_of(to_us - 1) + HOUR_US)
         async with aclosing(filled_hours(*query[1:], times_us)) as filled:
-            async for each in filled:
-                own = (await hours.read(each.from_us)).samples
+            async for totals in filled:
+                own = (await hours.read(totals.from_us)).samples
                 pairs += zip(own.times_us, own.values, strict=True)
     else:
         for gap in (it for it in samples.gaps if it.kind in _HIDING):
             raise LedgerError(_HIDING[gap.kind], f"{subject}: {gap}".removesuffix("."))
-    pairs = [it for it in pairs if from_us <= it[0] < to_us]
+    pairs = [pair for pair in pairs if from_us <= pair[0] < to_us]
     if not pairs:
         period = f"from {start.isoformat()} until {Timestamp(to_us).isoformat()}"
         raise LedgerError(Code.SAMPLE_NOT_FOUND, f"{subject} has no sample {period}")

@@ -40,7 +40,8 @@ class PrivateHours:
     """
 
     def __init__(self, pages: SeriesPages) -> None:
-        self._pages, self._name = pages, f"{pages.record.name} of {pages.twin_id}"
+        self._pages = pages
+        self._name = f"{pages.record.name} of {pages.twin_id}"
         self._samples = defaultdict[int, Samples](Samples)
         self._corrections = defaultdict[int, list[Correction]](list)
         self._bindings = defaultdict[bytes, list[int]](list)
@@ -57,8 +58,8 @@ class PrivateHours:
                     if time_us in times_us:
                         self.absent_us.discard(time_us)
                         self._bindings[sample_bytes(time_us, value)].append(binding)
-                for each in page.corrections:
-                    self._corrections[hour_of(each.changes[0].time_us)].append(each)
+                for correction in page.corrections:
+                    self._corrections[hour_of(correction.changes[0].time_us)].append(correction)
 
     def hour(self, from_us: int) -> Hour:
         """Returns an hour, or raises if a gap may hide one of the samples."""
@@ -78,7 +79,7 @@ class PrivateHours:
     ) -> None:
         """Raises HOUR_CHANGED if a change of these transactions has not met its sample."""
         try:
-            lost = await self._lost(changes, {it.transaction_id for it in receipts})
+            lost = await self._lost(changes, {receipt.transaction_id for receipt in receipts})
         except LedgerError as error:
             text = (
                 f"The correction of {self._name} is recorded, but its effect could not be read"
@@ -95,11 +96,18 @@ class PrivateHours:
 
     async def _lost(self, changes: Sequence[SampleChange], ids: set[bytes]) -> Counter[int]:
         """Counts, by time, the changes that some transactions have not made. Raises in doubt."""
-        lost, earlier = Counter(it.time_us for it in changes), len(self._pages.gaps)
+        lost = Counter(sample_change.time_us for sample_change in changes)
+        earlier = len(self._pages.gaps)
         for period in _periods(lost):
             async for page in self._pages.read(*period, "totals"):
-                own = (it for it in page.corrections if it.origin.transaction_id in ids)
-                lost -= Counter(change.time_us for it in own for change in it.changes)
+                own = (
+                    correction
+                    for correction in page.corrections
+                    if correction.origin.transaction_id in ids
+                )
+                lost -= Counter(
+                    change.time_us for correction in own for change in correction.changes
+                )
         gaps = (it for it in self._pages.gaps[earlier:] if it.kind is GapKind.MISSING)
         if any(gap.from_us <= it < gap.to_us for gap in gaps for it in lost):
             raise LedgerError(Code.CONTENT_UNAVAILABLE, self._name)
@@ -108,6 +116,6 @@ class PrivateHours:
 
 def _periods(times_us: Iterable[int]) -> list[tuple[int, int]]:
     """Returns the hours of some times, with neighbours joined."""
-    hours = enumerate(sorted({each // HOUR_US for each in times_us}))
+    hours = enumerate(sorted({time_us // HOUR_US for time_us in times_us}))
     runs = ([hour for _, hour in run] for _, run in groupby(hours, lambda it: it[1] - it[0]))
     return [(each[0] * HOUR_US, (each[-1] + 1) * HOUR_US) for each in runs]

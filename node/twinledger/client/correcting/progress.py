@@ -41,7 +41,8 @@ class Progress:
             return True
         if self._may_turn and len(waiting) > 1 and await waiting[0].may_wait(error):
             waiting.reverse()
-            self._is_backwards, self._may_turn = not self._is_backwards, False
+            self._is_backwards = not self._is_backwards
+            self._may_turn = False
             return True
         return False
 
@@ -50,17 +51,19 @@ class Progress:
         if not self.done:
             return ""
         done, left = (
-            {it.hour.totals.from_us for it in each} for each in (self.done, self._waiting)
+            {recounting.hour.totals.from_us for recounting in each}
+            for each in (self.done, self._waiting)
         )
         earlier = sorted(it for it in done if it < min(left))
         later = sorted(it for it in done if it > max(left))
         periods = [(each[0], _hours_text(each)) for each in (earlier, later) if each]
         periods += [(it, f"a part of {_hours_text([it])}") for it in done & left]
-        count = plural(sum(len(each.changes) for each in self.done), "change")
+        count = plural(sum(len(recounting.changes) for recounting in self.done), "change")
         names = listing(text for _, text in sorted(periods))
         return f" (it stopped after {count}: done with {names}; repeating it for the rest is safe)"
 
 
 def _hours_text(hours_us: Sequence[int]) -> str:
-    first, last = hour_text(hours_us[0]), hour_text(hours_us[-1])
+    first = hour_text(hours_us[0])
+    last = hour_text(hours_us[-1])
     return f"the hour of {first}" if first == last else f"the hours of {first} through {last}"

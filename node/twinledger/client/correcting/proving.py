@@ -21,11 +21,13 @@ async def with_corrections(
     proof: Proof, session: Session, reads: Reads, prove: Callable[[Question], Awaitable[Proof]]
 ) -> Proof:
     """Returns a proof of the same totals at the same height, with the corrections that fit."""
-    totals, height = totals_in(proof.proven.disclosed), proof.proven.claim.header.height
+    totals = totals_in(proof.proven.disclosed)
+    height = proof.proven.claim.header.height
     if totals is None or not totals.corrected:
         return proof
     session.seen.prove(height)
-    keys, size = [each.encode() for each in proof.proven.claim.facts["values"]], 0
+    keys = [each.encode() for each in proof.proven.claim.facts["values"]]
+    size = 0
     times_us = range(totals.periods[0].from_us, totals.periods[-1].to_us)
     async with aclosing(
         read_corrections(reads, totals.twin_id, totals.series, times_us)

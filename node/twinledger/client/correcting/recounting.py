@@ -73,17 +73,20 @@ class Recounting:
     async def operations(self) -> list[Operation]:
         """Returns the recounts that are still to be sent, in order; each fits a transaction."""
         beside = [
-            it for hour in await self._neighbours() for it in self._parts(hour.samples, (), 0)
+            operation
+            for hour in await self._neighbours()
+            for operation in self._parts(hour.samples, (), 0)
         ]
         rest = self.hour.samples[self.presented :]
         return [*beside, *self._parts(rest, self.changes, self.presented)]
 
     async def is_compared(self) -> bool:
         """Returns whether a `require` judges the changes by their neighbours."""
-        hours, path = self.hours, f"{BEFORE}telemetry/{self.hours.series}/"
+        hours = self.hours
+        path = f"{BEFORE}telemetry/{self.hours.series}/"
         if hours.is_compared is None:
             rules = (await rules_of(hours.session, hours.twin_id)).values()
-            paths = [p for it in rules if it.kind is RuleKind.REQUIRE for p in it.paths]
+            paths = [p for rule in rules if rule.kind is RuleKind.REQUIRE for p in rule.paths]
             hours.is_compared = any(f"{each}/".startswith(path) for each in paths)
             if hours.is_compared:
                 agreed = await hours.reads.consortium(None, allow_uncertified=True)
@@ -92,8 +95,11 @@ class Recounting:
 
     async def transactions(self, last: Sequence[Operation]) -> list[list[Operation]]:
         """Returns the transactions that present the rest, and end in the correction."""
-        limits, wanted = self.hours.session.limits, [*await self.operations(), *last]
-        items = [(str(at), Cost.of(each, limits), each) for at, each in enumerate(wanted)]
+        limits = self.hours.session.limits
+        wanted = [*await self.operations(), *last]
+        items = [
+            (str(at), Cost.of(operation, limits), operation) for at, operation in enumerate(wanted)
+        ]
         # From the end, so that the newest samples and the correction share a transaction.
         return [each[::-1] for each in _room(limits).pack(items[::-1])][::-1]
 
@@ -125,7 +131,7 @@ class Recounting:
 
     def halves(self, error: LedgerError) -> "list[Recounting]":
         """Returns two corrections, the earlier first, if this one costs the rules too much."""
-        changes = sorted(self.changes, key=lambda each: each.time_us)
+        changes = sorted(self.changes, key=lambda change: change.time_us)
         if error.code is not Code.RULE_TOO_COSTLY or len(changes) == 1:
             return []
         middle = len(changes) // 2
@@ -138,19 +144,26 @@ class Recounting:
 
     async def catch_up(self) -> None:
         """Reads the hour again, or raises HOUR_CHANGED if one of the samples was corrected."""
-        known, self.hour = len(self.hour.corrections), await self.hours.read_again(self.hour)
-        times_us = {each.time_us for each in self.changes}
+        known = len(self.hour.corrections)
+        self.hour = await self.hours.read_again(self.hour)
+        times_us = {sample_change.time_us for sample_change in self.changes}
         for correction in self.hour.corrections[known:]:
             self.presented = 0
-            for change in (each for each in correction.changes if each.time_us in times_us):
+            for change in (
+                sample_change
+                for sample_change in correction.changes
+                if sample_change.time_us in times_us
+            ):
                 sample = f"{self.hours.series} at {Timestamp(change.time_us).isoformat()}"
                 detail = f"{names(correction.origin.authors)} has just corrected {sample}"
                 raise LedgerError(Code.HOUR_CHANGED, detail)
 
     def _note(self, transaction: Sequence[Operation]) -> None:
-        for recount in (each.recount_samples for each in transaction):
+        for recount in (operation.recount_samples for operation in transaction):
             if recount.changes:
-                self.presented = recount.presented + sum(len(it.times_us) for it in recount.batches)
+                self.presented = recount.presented + sum(
+                    len(batch.times_us) for batch in recount.batches
+                )
 
     def _parts(
         self, samples: Samples, changes: Sequence[SampleChange], presented: int
@@ -171,12 +184,15 @@ class Recounting:
 
     async def _neighbours(self) -> list[Hour]:
         """Returns the other hours that the ledger needs, or that help it to judge."""
-        hours, totals, samples = self.hours, self.hour.totals, self.hour.samples
+        hours = self.hours
+        totals = self.hour.totals
+        samples = self.hour.samples
         rest_us = Corrector(self.changes).apply(samples.times_us, samples.values)[0]
         is_compared = await self.is_compared()
         if rest_us and not is_compared:
             return []
-        twin, neighbours = await hours.reads.twin(hours.twin_id, None), list[Hour]()
+        twin = await hours.reads.twin(hours.twin_id, None)
+        neighbours = list[Hour]()
         for series in (each for each in twin.series if each.name == hours.series):
             earlier = range(series.earliest_us, totals.from_us)
             later = range(totals.to_us, series.latest_us + 1)
@@ -189,8 +205,9 @@ class Recounting:
 
     def _missing(self, rest_us: list[int], latest_us: int) -> tuple[int, int]:
         """Returns how many samples before and after this hour the ledger compares."""
-        changed_us = [each.time_us for each in self.changes]
-        first_us, last_us = min(changed_us), max(changed_us)
+        changed_us = [change.time_us for change in self.changes]
+        first_us = min(changed_us)
+        last_us = max(changed_us)
         before = int(all(each >= first_us for each in rest_us))
         if last_us >= latest_us:  # it also tests the last two samples
             return max(before, 2 - len(rest_us)), 0
@@ -198,15 +215,16 @@ class Recounting:
 
     async def _nearest(self, times_us: range, count: int) -> list[Totals]:
         """Returns the hours that hold the next so many samples on one side."""
-        hours, nearest = self.hours, list[Totals]()
+        hours = self.hours
+        nearest = list[Totals]()
         if count and times_us:
             query = hours.reads, hours.twin_id, hours.series, times_us
             backwards = times_us.start < self.hour.totals.from_us
             async with aclosing(
                 hours_where(*query, lambda it: it.count, backwards=backwards)
             ) as filled:
-                async for each in filled:
-                    nearest.append(each)
+                async for totals in filled:
+                    nearest.append(totals)
                     if sum(it.count for it in nearest) >= count:
                         break
         return nearest
@@ -241,4 +259,4 @@ def in_corrections(changes: Sequence[SampleChange], limits: Limits) -> list[list
         size = operations.correct_samples("a", "a", [change], "").ByteSize()
         return Cost(size, size)  # a change has no more work than bytes
 
-    return [*small.pack(("", cost(each), each) for each in changes)]
+    return [*small.pack(("", cost(sample_change), sample_change) for sample_change in changes)]

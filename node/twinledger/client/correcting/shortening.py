@@ -64,8 +64,12 @@ class Shortener:
     def __init__(
         self, session: Session, writer: Writer, reads: Reads, twin_id: str, series: str, keep: Keep
     ) -> None:
-        self._session, self._writer, self._reads = session, writer, reads
-        self._twin_id, self._series, self._keep_days = twin_id, series, keep_days(keep)
+        self._session = session
+        self._writer = writer
+        self._reads = reads
+        self._twin_id = twin_id
+        self._series = series
+        self._keep_days = keep_days(keep)
         if not self._keep_days:
             raise LedgerError(Code.BAD_REQUEST, "keeping samples for ever shortens nothing")
         self._path = series_leaf_key(series)
@@ -169,7 +173,8 @@ class Shortener:
     async def _kept_samples(self) -> Samples:
         """Returns all samples that the new retention keeps, or raises."""
         reader = SeriesReader(self._session, self._reads, self._twin_id, self._series)
-        from_us, to_us = self._kept_from_us, (self._now_us // DAY_US + 2) * DAY_US
+        from_us = self._kept_from_us
+        to_us = (self._now_us // DAY_US + 2) * DAY_US
         with redirected(lambda _: None):  # the gaps are judged below
             count = (await reader.totals(from_us, to_us, None)).count
             if count > _SAMPLES_MAX:
@@ -198,7 +203,8 @@ class Shortener:
         """
         contents = Contents(self._session, self._writer, self._reads, Opener(self._session))
         selection = await selected(contents, self._twin_id, self._path, None, to_erase=True)
-        twin, record = selection.twin, selection.series.records.get(self._series)
+        twin = selection.twin
+        record = selection.series.records.get(self._series)
         if not (record and (current := record.current)):
             raise LedgerError(Code.SERIES_NOT_BOUND, self._subject)
         periods = [period for period in record.bindings if not period.erased]

@@ -81,7 +81,8 @@ class Batcher:
         """When the buffer is sent at the latest, by the monotonic clock."""
         self._added = self._taken = self._settled = 0
         """Counts of samples: given by callers, taken from the buffer, and recorded or rejected."""
-        self._wake_sender, self._wake_callers = asyncio.Event(), asyncio.Event()
+        self._wake_sender = asyncio.Event()
+        self._wake_callers = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
         self._is_open = False
         self._stopped: LedgerError | None = None
@@ -215,7 +216,8 @@ class Batcher:
     def _note_full(self) -> None:
         """Logs what a full buffer costs. A warning could be made an error, and stop the samples."""
         self._slowed_seconds, self._full_since = self.slowed_seconds, None
-        count, width = self._added - self._taken, sum(map(len, self._buffer.values()))
+        count = self._added - self._taken
+        width = sum(map(len, self._buffer.values()))
         if self._slowed_seconds >= self._slowed_seconds_max:
             self._slowed_seconds_max = 2 * self._slowed_seconds
             _logger.warning(
@@ -288,7 +290,8 @@ class Batcher:
                         await self._wake_sender.wait()
             if not self._has_room():
                 self._note_full()
-            taken, old_before_us = self._buffer, self._begun_us - OLD_US
+            taken = self._buffer
+            old_before_us = self._begun_us - OLD_US
             self._buffer, self._taken, self._due_at = {}, self._added, math.inf
             self._checked_series.clear()
             self._wake_callers.set()

@@ -110,7 +110,8 @@ class Courier(ABC):
         The values of one property may differ in their fields, and must still keep their order.
         """
         is_first_declared = self._is_declared(load[0])
-        first, rest = list[Batch | Change](), list[Batch | Change]()
+        first = list[Batch | Change]()
+        rest = list[Batch | Change]()
         deferred_subjects = set[str]()
         for piece in load:
             is_deferred = isinstance(piece, Change) and piece.subject in deferred_subjects
@@ -183,7 +184,8 @@ class Courier(ABC):
     async def _without_late(self, load: Load, twins: Mapping[str, Twin]) -> Load:
         """Leaves out the values that are late for these twins; returns `load` itself if none is."""
         stored = {twin_id: StoredTimes(twin) for twin_id, twin in twins.items()}
-        rest, late = list[Batch | Change](), list[tuple[Change, str]]()
+        rest = list[Batch | Change]()
+        late = list[tuple[Change, str]]()
         for each in load:
             if isinstance(each, Change) and (times := stored.get(dated_twin(each))):
                 kept, paths = times.without_late(each)

@@ -63,7 +63,11 @@ def by_time(times: Times, count: int = 2, alone_us: int | None = None) -> list[P
         ends = {series: [(len(each) + 1) // 2] for series, each in times.items()}
     columns = [pairwise([0, *ends[series], len(times[series])]) for series in times]
     parts = [
-        {it: slice(*each) for it, each in zip(times, bounds, strict=True) if each[0] < each[1]}
+        {
+            time: slice(*bound)
+            for time, bound in zip(times, bounds, strict=True)
+            if bound[0] < bound[1]
+        }
         for bounds in zip(*columns, strict=True)
     ]
     return [*filter(None, parts)] if parts[-1] else []
@@ -72,24 +76,26 @@ def by_time(times: Times, count: int = 2, alone_us: int | None = None) -> list[P
 def by_series(times: Times, first: Collection[Series] = ()) -> list[Part]:
     """Returns the series in `first` and then the others; by default, two halves."""
     first = set(first or [*times][: len(times) // 2])
-    parts = [{it: slice(None) for it in times if (it in first) is side} for side in (True, False)]
+    parts = [
+        {time: slice(None) for time in times if (time in first) is side} for side in (True, False)
+    ]
     return parts if all(parts) else []
 
 
 def _by_twin(times: Times) -> list[Part]:
     twins = [*dict.fromkeys(twin_id for twin_id, _ in times)]
     first = set(twins[: len(twins) // 2])
-    return by_series(times, [each for each in times if each[0] in first]) if first else []
+    return by_series(times, [time for time in times if time[0] in first]) if first else []
 
 
 def _named(times: Times, error: LedgerError) -> list[Series]:
     """Returns the series that an error mentions, also by a path into their values."""
     fields = error.fields
-    read = (each.removeprefix("before/") for each in fields.get("reads", "").split(", "))
+    read = (part.removeprefix("before/") for part in fields.get("reads", "").split(", "))
     paths = [each for each in read if each.startswith("telemetry/")]
     paths += [fields[each] for each in ("path", "series", "unreadable") if each in fields]
-    words = {each.removeprefix("telemetry/") + "/" for each in paths}
-    return [each for each in times if any(word.startswith(each[1] + "/") for word in words)]
+    words = {path.removeprefix("telemetry/") + "/" for path in paths}
+    return [time for time in times if any(word.startswith(time[1] + "/") for word in words)]
 
 
 class Divider:
@@ -129,7 +135,7 @@ class Divider:
         """Does the same for changes, given each one's subject. A half has their positions."""
         if len(distinct := [*dict.fromkeys(subjects)]) > 1:
             first = set(distinct[: len(distinct) // 2])
-            sides = [each not in first for each in subjects]
+            sides = [subject not in first for subject in subjects]
         elif len(subjects) > 1 and (code in _ALWAYS_HALVED or self._goes_on(subjects[0], code)):
             sides = [n >= len(subjects) // 2 for n in range(len(subjects))]
         else:
@@ -142,7 +148,9 @@ class Divider:
         return code in ABOUT_SAMPLES and self._steps[subject, code] <= steps_max
 
     def _of_one_twin(self, times: Times, rejection: LedgerError) -> list[Part]:
-        code, named, first = rejection.code, _named(times, rejection), next(iter(times))
+        code = rejection.code
+        named = _named(times, rejection)
+        first = next(iter(times))
         is_ruled = is_violation(times, rejection)
         # Under rules the search is the twin's. Otherwise each series has one, as has the twin.
         is_own = len(times) == 1 and code not in (Code.RULE_VIOLATED, Code.RULE_TOO_COSTLY)

@@ -37,8 +37,8 @@ class StoredTimes:
         if not late or len(late) == len(update.changes):
             return None if late else change, paths
         rest = deepcopy(change.operations)
-        for each in late:
-            rest[-1].update_twin.changes.remove(each)
+        for property_change in late:
+            rest[-1].update_twin.changes.remove(property_change)
         return change._replace(operations=rest, late_count=change.late_count + len(late)), paths
 
 
@@ -52,4 +52,5 @@ def date_update(operation: Operation, twin: Twin, read_at_us: int) -> None:
     """Dates an update at the reading of its twin, but not before a value that was read."""
     update = operation.update_twin
     seen_us = map(StoredTimes(twin).replaced_us, update.changes)
-    update.observed_at_us, update.unless_late = max([read_at_us, *seen_us]), True
+    update.observed_at_us = max([read_at_us, *seen_us])
+    update.unless_late = True

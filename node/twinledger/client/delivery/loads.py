@@ -89,7 +89,7 @@ def packed(
     whole: Iterable[list[Batch]], limits: Limits, per_block: int = SAMPLES_PER_BLOCK
 ) -> Iterator[list[Batch]]:
     """Packs whole stretches into loads."""
-    items = ((each[0].twin_id, total(it.cost for it in each), each) for each in whole)
+    items = ((each[0].twin_id, total(batch.cost for batch in each), each) for each in whole)
     return ([*chain(*each)] for each in Room.of(limits, per_block=per_block).pack(items))
 
 
@@ -121,25 +121,30 @@ def hour_of(run: Run | Batch) -> int:
 def _by_hour(run: Run) -> Iterator[Run]:
     end = 0
     for samples in cut_into_batches(run.samples):
-        start, end = end, end + len(samples)
+        start = end
+        end = end + len(samples)
         yield Run(run.twin_id, run.series, samples, run.sources[start:end])
 
 
 def _fitted(runs: list[Run], limits: Limits, costs: _Costs) -> Iterator[list[Batch]]:
     """Cuts a twin's runs of one hour by time, until each stretch fits a transaction."""
-    room, width = Room.of(limits, per_block=PER_BLOCK), len({each.series for each in runs})
+    room = Room.of(limits, per_block=PER_BLOCK)
+    width = len({run.series for run in runs})
     if width * _SERIES_WORK > room.work // 2:  # else very few rows would fit
         room = Room.of(limits, per_block=PER_BLOCK // 2)
     room = Room(min(room.size, PACKED_BYTES_MAX), room.work, room.operations)
-    size, work = sum([len(each.samples.values) for each in runs]) * _SAMPLE_BYTES, 0
+    size = sum([len(run.samples.values) for run in runs]) * _SAMPLE_BYTES
+    work = 0
     built: list[Batch] = []
     if size <= room.size:  # else the messages are not worth building
-        built = [_batch(each, limits, costs) for each in runs]
-        size, work = total(each.cost for each in built)
+        built = [_batch(run, limits, costs) for run in runs]
+        size, work = total(batch.cost for batch in built)
         if size <= room.size and work <= room.work:
             yield built
             return
-    times, parts, fixed = times_of(runs), [], width * _SERIES_WORK
+    times = times_of(runs)
+    parts = []
+    fixed = width * _SERIES_WORK
     if fixed <= _FIXED_SHARE_MAX * room.work:  # each part repeats the fixed costs
         share = max(size / room.size, (work - fixed) / (room.work - fixed), 1)
         parts = by_time(times, math.ceil(1.05 * share))
@@ -188,25 +193,25 @@ def operations_of(load: Iterable[Batch | Change]) -> list[Operation]:
 def joined(pieces: Iterable[Run | Batch | Change]) -> dict[Series, Run]:
     """Returns one run for each series."""
     by_series: dict[Series, list[Run | Batch]] = {}
-    for each in pieces:
-        if not isinstance(each, Change):
-            by_series.setdefault(each[:2], []).append(each)
+    for piece in pieces:
+        if not isinstance(piece, Change):
+            by_series.setdefault(piece[:2], []).append(piece)
     return {series: _joined(own) for series, own in by_series.items()}
 
 
 def _joined(own: Sequence[Run | Batch]) -> Run:
     times_us = concatenated([each.samples.times_us for each in own])
     values = concatenated([each.samples.values for each in own])
-    sources = [it for each in own for it in each.sources] if own[1:] else own[0].sources
+    sources = [source for each in own for source in each.sources] if own[1:] else own[0].sources
     return Run(own[0].twin_id, own[0].series, checked_samples(times_us, values), sources)
 
 
 def times_of(pieces: Iterable[Run | Batch | Change]) -> Times:
     """Returns the times of each series."""
     times: dict[Series, list[int]] = {}
-    for each in pieces:
-        if not isinstance(each, Change):
-            times.setdefault(each[:2], []).extend(each.samples.times_us)
+    for piece in pieces:
+        if not isinstance(piece, Change):
+            times.setdefault(piece[:2], []).extend(piece.samples.times_us)
     return times
 
 

@@ -31,12 +31,16 @@ class Needs:
     def __init__(self, messages: Iterable[RuleDefinition] = ()) -> None:
         self._seconds: dict[str, dict[str, float]] = {}
         """By the path's section and first segment, and then by twin."""
-        rules = [(each.twin_id, read_definition(each)) for each in messages]
+        rules = [(message.twin_id, read_definition(message)) for message in messages]
         while sum(self._add_waits(*each) for each in rules):
             pass  # a rule's inputs are as urgent as the properties that it writes
         for twin_id, rule in rules:
             if rule.watched_paths[1:] or _written(rule):
-                compared = (it for it in rule.watched_paths if it.startswith("reported/"))
+                compared = (
+                    watched_path
+                    for watched_path in rule.watched_paths
+                    if watched_path.startswith("reported/")
+                )
                 self._lower(twin_id, compared, 0)
 
     def __bool__(self) -> bool:
@@ -49,7 +53,9 @@ class Needs:
 
     def _add_waits(self, twin_id: str, rule: Definition) -> int:
         related = [related_path(it)[1] for it in rule.paths if it.startswith(RELATED)]
-        sets_related = any(it.relationship and it.kind is ActionKind.SET for it in rule.actions)
+        sets_related = any(
+            action.relationship and action.kind is ActionKind.SET for action in rule.actions
+        )
         waits = [it for path in _written(rule) for it in self._seconds.get(path, {}).values()]
         if related or sets_related or rule.expression.reads_now:
             waits.append(0)
@@ -81,8 +87,8 @@ class NeedsReader:
         async with best_effort(writer.session, None):
             await cache.refresh(max(_RULES_AGE_SECONDS, len(cache.offered) / _RULES_PER_SECOND))
             if await self._read_older(cache):
-                rules = [each.definition for each in cache.rules]
-                rules += [each for own in self._older.values() for each in own]
+                rules = [rule.definition for rule in cache.rules]
+                rules += [definition for own in self._older.values() for definition in own]
                 if rules != self._rules:
                     self._rules, self._needs = rules, Needs(rules)
                 return self._needs
@@ -90,7 +96,7 @@ class NeedsReader:
 
     async def _read_older(self, cache: RuleCache) -> bool:
         """Reads each unlisted version once, and returns False if they are too many."""
-        listed = {(each.name, each.version) for each in cache.offered}
+        listed = {(record.name, record.version) for record in cache.offered}
         for name, latest in cache.newest.items():
             for version in range(1, latest):
                 if (name, version) in listed or (name, version) in self._older:
@@ -99,9 +105,9 @@ class NeedsReader:
                     return False
                 request = ListRulesRequest(name=name, version=version)
                 self._older[name, version] = [
-                    each.definition
-                    for each in (await cache.reads.rule_page(request, None)).versions
-                    if each.version == version and each.has_terms and not each.disabled
+                    record.definition
+                    for record in (await cache.reads.rule_page(request, None)).versions
+                    if record.version == version and record.has_terms and not record.disabled
                 ]
         return True
 
@@ -111,6 +117,6 @@ def _root(path: str) -> str:
 
 
 def _written(rule: Definition) -> list[str]:
-    sets = (each for each in rule.actions if each.kind is ActionKind.SET)
-    paths = [rule.path, *(path for each in sets for path, _ in each.assignments)]
+    sets = (action for action in rule.actions if action.kind is ActionKind.SET)
+    paths = [rule.path, *(path for group in sets for path, _ in group.assignments)]
     return [_root(path) for path in paths if path]

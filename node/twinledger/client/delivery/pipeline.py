@@ -194,7 +194,9 @@ class Pipeline:
     async def _warn(self, bodies: Sequence[TransactionBody]) -> None:
         planner = self._writer.planner
         if findings := await planner.of_bodies(bodies, self._timeout_seconds, pipelined=True):
-            planner.announce(findings, [it for each in bodies for it in each.operations])
+            planner.announce(
+                findings, [operation for body in bodies for operation in body.operations]
+            )
 
     async def signed(self, drafts: Sequence[Draft | SignedTransaction]) -> list[SignedTransaction]:
         """Warns of the traps of drafts, and returns them for `add`. They share their reads.
@@ -204,7 +206,7 @@ class Pipeline:
         twins, and the next group waits.
         """
         bodies = [*map(self._body, drafts)]
-        if names_models([each for body in bodies for each in body.operations[:]]):
+        if names_models([operation for body in bodies for operation in body.operations[:]]):
             drafts = [await self._resolved(*each) for each in zip(drafts, bodies, strict=True)]
             bodies = [*map(self._body, drafts)]
         ready = [*drafts]
@@ -228,7 +230,8 @@ class Pipeline:
         )
         blocked = set[str]()
         for at in meant if waiting or plans else ():
-            plan, draft = plans.get(at), cast("Draft", drafts[at])
+            plan = plans.get(at)
+            draft = cast("Draft", drafts[at])
             twin_ids = needed_twins(meant[at])
             if waits := at in waiting or twin_ids & blocked or (plan and plan.height):
                 blocked |= twin_ids
@@ -243,19 +246,19 @@ class Pipeline:
     def _note_migrations(self, signed: Iterable[tuple[bytes, TransactionBody]]) -> None:
         """Has doubted drafts wait for the migrations that came signed, as for drafted ones."""
         if self._migrating:
-            unsettled = {each.transaction.id for each in self._window.unsettled.values()}
+            unsettled = {item.transaction.id for item in self._window.unsettled.values()}
             self._migrating = {k: it for k, it in self._migrating.items() if it in unsettled}
         for transaction_id, body in signed:
-            for each in (it for it in body.operations[:] if it.HasField("migrate_twin")):
-                self._migrating[each.migrate_twin.twin_id, ""] = transaction_id
+            for operation in (it for it in body.operations[:] if it.HasField("migrate_twin")):
+                self._migrating[operation.migrate_twin.twin_id, ""] = transaction_id
         self._shaping = self._migrating | self._shaping
 
     def _depends(self, operations: Sequence[Operation], draft_id: bytes, doubted: set[str]) -> bool:
         """Notes a draft; returns whether its form depends on another. Its twin is then doubted."""
         depends = bool(doubted) and any((each, "") in self._shaping for each in doubted)
-        for each in operations:
-            if (kind := each.WhichOneof("kind") or "") in WITH_CHANGES:
-                message = getattr(each, kind)
+        for operation in operations:
+            if (kind := operation.WhichOneof("kind") or "") in WITH_CHANGES:
+                message = getattr(operation, kind)
                 if kind != "update_twin":
                     self._shaping[message.twin_id, ""] = draft_id
                 for form in changed_objects(message):
@@ -273,7 +276,8 @@ class Pipeline:
         plans: dict[int, WritePlan] = {}
 
         async def fit(at: int) -> None:
-            meant, twin_ids = tuple(doubted[at][0]), doubted[at][1]
+            meant = tuple(doubted[at][0])
+            twin_ids = doubted[at][1]
             async with self._fitting:
                 plans[at] = await self._writer.planner.refit(
                     WritePlan(meant, meant=meant), twin_ids, None
@@ -286,22 +290,28 @@ class Pipeline:
 
     async def finished(self, results: list[TransactionResult]) -> list[TransactionResult]:
         """Sends again what needs another form, warns of failed rules, and returns the results."""
-        failed = [each for each in results if each.error]
+        failed = [transaction_result for transaction_result in results if transaction_result.error]
         if failed:
             again = {
-                each.position: each for each in await asyncio.gather(*map(self._amend, failed))
+                transaction_result.position: transaction_result
+                for transaction_result in await asyncio.gather(*map(self._amend, failed))
             }
-            results = [again.get(each.position, each) for each in results]
-        for each in results:
-            if each.status and each.status.receipt:
-                await self._writer.warn_after(each.status.receipt)
+            results = [
+                again.get(transaction_result.position, transaction_result)
+                for transaction_result in results
+            ]
+        for result in results:
+            if result.status and result.status.receipt:
+                await self._writer.warn_after(result.status.receipt)
         return results
 
     async def _amend(self, result: TransactionResult) -> TransactionResult:
         is_own = result.transaction.id in self._drafted
         self._drafted.discard(result.transaction.id)
-        meant, seconds = tuple(read_body(result.transaction).operations), self._timeout_seconds
-        planner, plan = self._writer.planner, WritePlan(meant, meant=meant)
+        meant = tuple(read_body(result.transaction).operations)
+        seconds = self._timeout_seconds
+        planner = self._writer.planner
+        plan = WritePlan(meant, meant=meant)
         twin_ids = self._held.get(first_id := result.transaction.id)
         rejection = result.error if is_own and isinstance(result.error, Rejected) else None
         if twin_ids is None and rejection is None:
@@ -389,7 +399,9 @@ class Pipeline:
     def take_ready(self) -> list[TransactionResult]:
         """Returns the results that are ready, without waiting."""
         results = self._window.take()
-        self._drafted.difference_update(each.transaction.id for each in results if not each.error)
+        self._drafted.difference_update(
+            result.transaction.id for result in results if not result.error
+        )
         self._changed.set()
         return results
 
@@ -470,7 +482,8 @@ class Pipeline:
             self._node_left.set()
 
     def _withdraw_all(self) -> None:
-        self._node, self._unasked = None, []
+        self._node = None
+        self._unasked = []
         for item in self._window.unsettled.values():
             item.withdraw()
 
@@ -661,7 +674,8 @@ class _Feeder:
             await asyncio.sleep(0)
 
     async def _add_waiting(self) -> None:
-        waiting, self._waiting = self._waiting, []
+        waiting = self._waiting
+        self._waiting = []
         try:
             self._pipeline.add(await self._pipeline.signed(waiting))
         except Exception as error:  # noqa: BLE001 - a key may fail, or a warning be an error

@@ -179,10 +179,11 @@ class Recorder(Courier):
             self._unrouted = {}
             return samples
         private = self._private_courier()
-        names, runs = await private.public_among(samples), _runs(samples)
+        names = await private.public_among(samples)
+        runs = _runs(samples)
         public: dict[str, dict[str, Samples]] = {}
-        for each in await self._intended([it for it in runs if it[:2] in names]) if names else ():
-            public.setdefault(each.twin_id, {})[each.series] = each.samples
+        for run in await self._intended([it for it in runs if it[:2] in names]) if names else ():
+            public.setdefault(run.twin_id, {})[run.series] = run.samples
         self._unrouted = public
         private.runs = [it for it in runs if it[:2] not in names] if names else runs
         await private.check()
@@ -201,10 +202,11 @@ class Recorder(Courier):
     async def _after_rejection(self, load: Load, rejection: Rejected) -> list[Load]:
         """Moves the series that have just turned private out of the whole queue."""
         if rejection.code is Code.SERIES_IS_PRIVATE:
-            runs, limits = joined(chain(*self._queue)), self._session.limits
+            runs = joined(chain(*self._queue))
+            limits = self._session.limits
             if names := await write_terms.private_among(self._session, runs, self._timeout_seconds):
                 private = self._private_courier()
-                private.runs += [runs.pop(each) for each in sorted(names)]
+                private.runs += [runs.pop(name) for name in sorted(names)]
                 self._queue.clear()
                 self._queue += [[], *packed(stretches(runs.values(), limits), limits)]
                 await private.reread()
@@ -252,7 +254,8 @@ class Recorder(Courier):
         self.check(twin_id, samples)
         self._receipts = []
         try:
-            given, samples = samples, (await self.route({twin_id: samples})).get(twin_id, {})
+            given = samples
+            samples = (await self.route({twin_id: samples})).get(twin_id, {})
         except LedgerError as error:
             raise self.give_up(error) from error
         if not (private := {name: it for name, it in given.items() if name not in samples and it}):
@@ -281,7 +284,7 @@ class Recorder(Courier):
 
     async def _check_later_series(self) -> None:
         """Raises if nodes would refuse a series of a call after they have taken others."""
-        series = [each for load in self._queue for each in times_of(load)]
+        series = [time for load in self._queue for time in times_of(load)]
         later = set(series).difference(times_of(self._queue[0])) if self._queue else set()
         if later:
             refused = await oversights.refused_series(self._session, later, self._timeout_seconds)
@@ -291,7 +294,7 @@ class Recorder(Courier):
     async def hold_back_history(self, old_before_us: int) -> None:
         """Rejects the old samples of each twin on which they would command a machine."""
         batches = [it for it in chain(*self._queue) if isinstance(it, Batch)]
-        if all(each.samples.times_us[0] >= old_before_us for each in batches):
+        if all(batch.samples.times_us[0] >= old_before_us for batch in batches):
             return
         errors = await self._writer.planner.history.refusals(
             self._transactions(), old_before_us, self._timeout_seconds
@@ -300,7 +303,8 @@ class Recorder(Courier):
             return
         kept: dict[str, dict[str, Samples]] = {}
         for (twin_id, series), run in joined(batches).items():
-            old, rest = checked_samples([], []), checked_samples([], [])
+            old = checked_samples([], [])
+            rest = checked_samples([], [])
             for time_us, value in run.samples:
                 part = old if twin_id in errors and time_us < old_before_us else rest
                 part.times_us.append(time_us)
@@ -313,7 +317,8 @@ class Recorder(Courier):
 
     async def _warn(self) -> None:
         """Warns of the whole queue's repeated times, before any of it is signed."""
-        planner, every = self._writer.planner, [*chain(*self._transactions())]
+        planner = self._writer.planner
+        every = [*chain(*self._transactions())]
         planner.announce(await planner.of_values(every, self._timeout_seconds), every)
 
     async def send_around_rejections(self) -> None:
@@ -359,12 +364,14 @@ class Recorder(Courier):
 
     def rejections(self) -> RecordingError | None:
         """Returns the error for the samples that were rejected since the last call, if any."""
-        rejected, self._rejected = self._rejected, []
+        rejected = self._rejected
+        self._rejected = []
         return RecordingError(rejected[0].error, rejected, (), None) if rejected else None
 
     def give_up(self, reason: LedgerError, more: Iterable[Unrecorded] = ()) -> RecordingError:
         """Empties the queue, and returns the error for all that is unrecorded, and for `more`."""
-        transaction, uncertain = self._in_flight, []
+        transaction = self._in_flight
+        uncertain = []
         if transaction is not None:
             if not isinstance(reason, OutcomeUnknown):
                 reason = OutcomeUnknown(transaction, reason.summary.removesuffix("."))
@@ -372,7 +379,8 @@ class Recorder(Courier):
                 uncertain = _unrecorded(self._private.parcels.popleft().runs, reason)
             else:
                 uncertain = _unrecorded(self._queue.popleft(), reason)
-        runs, self._unrouted = _runs(self._unrouted), {}
+        runs = _runs(self._unrouted)
+        self._unrouted = {}
         if self._private:
             self._take_refused(self._private)
             runs += self._private.left()
@@ -381,7 +389,8 @@ class Recorder(Courier):
         self._writer.planner.forget(operations_of(chain(*self._queue)))
         self._queue.clear()
         self._built.clear()
-        self._in_flight, self._rejected = None, []
+        self._in_flight = None
+        self._rejected = []
         return error
 
 

@@ -118,7 +118,9 @@ class Screening:
     async def _check_lines(self, lines: Iterable[_Line]) -> bool:
         """Checks all but what old samples would cause; returns whether there are old samples."""
         limits = self._session.limits
-        links, first_lines, has_history = _Links(limits), dict[TwinPath, int](), False
+        links = _Links(limits)
+        first_lines = dict[TwinPath, int]()
+        has_history = False
         async for group in _groups(lines):
             await self.look_up(transaction for _, transaction in group)
             for number, transaction in group:

@@ -133,7 +133,8 @@ class Window:
 
     def take(self) -> list[TransactionResult]:
         """Removes and returns the results that are ready."""
-        results, self._results = self._results, []
+        results = self._results
+        self._results = []
         return results
 
     def settle(

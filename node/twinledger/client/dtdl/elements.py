@@ -186,10 +186,10 @@ def _read_context(content: Any, outer: Dialect | None) -> Dialect:
     """Returns the dialect of an element, from its "@context" and that of the element around it."""
     contexts = as_list(content)
     _check_contexts(contexts)
-    versions = [language.CONTEXTS[each] for each in contexts if each in language.CONTEXTS]
-    extensions = [each for each in contexts if each in EXTENSIONS]
+    versions = [language.CONTEXTS[context] for context in contexts if context in language.CONTEXTS]
+    extensions = [context for context in contexts if context in EXTENSIONS]
     # IoT Central writes its own context first.
-    ordered = [each for each in contexts if each != IOT_CENTRAL]
+    ordered = [context for context in contexts if context != IOT_CENTRAL]
     if any(each in EXTENSIONS for each in ordered[: len(versions)]):
         raise RuleError(Rule.CONTEXT, "the context of DTDL must stand before that of an extension")
     if outer is not None:
@@ -206,12 +206,12 @@ def _read_context(content: Any, outer: Dialect | None) -> Dialect:
 def _check_contexts(contexts: list[Any]) -> None:
     """Refuses every context but those of DTDL 2, DTDL 3 and the known extensions."""
     known = (*language.CONTEXTS, *EXTENSIONS)
-    others = [each for each in contexts if each not in known]
+    others = [context for context in contexts if context not in known]
     extensions = [
-        each
-        for each in others
-        if isinstance(each, str) and language.DTDL_3.is_id(each) and ";" in each
-        if not each.startswith("dtmi:dtdl:context;")
+        other
+        for other in others
+        if isinstance(other, str) and language.DTDL_3.is_id(other) and ";" in other
+        if not other.startswith("dtmi:dtdl:context;")
     ]
     if extensions:
         names = " and ".join(map(cite, extensions[:5]))
@@ -230,30 +230,30 @@ def _read_types(
 ) -> tuple[str, str, tuple[str, ...]]:
     """Returns the class, the semantic type, and the other types."""
     if "@type" not in content and key.inferred:
-        return next(each for each in dialect.classes if each in key.classes), "", ()
+        return next(kind for kind in dialect.classes if kind in key.classes), "", ()
     spellings = as_list(content.get("@type", []))
-    if not all(isinstance(each, str) for each in spellings):
+    if not all(isinstance(spelling, str) for spelling in spellings):
         raise RuleError(Rule.TYPE, "each type must be text")
-    types = list(dict.fromkeys(dialect.terms.get(each, each) for each in spellings))
-    classes = [each for each in types if each in key.classes and each in dialect.classes]
+    types = list(dict.fromkeys(dialect.terms.get(spelling, spelling) for spelling in spellings))
+    classes = [kind for kind in types if kind in key.classes and kind in dialect.classes]
     if len(classes) != 1:
         raise RuleError(Rule.TYPE, f"an element here must be {_a(_either(key.classes))}")
     class_name = classes[0]
-    semantic_types = [each for each in types if each in dialect.units]
+    semantic_types = [kind for kind in types if kind in dialect.units]
     if len(semantic_types) > 1:
         raise RuleError(Rule.UNIT, f"it is both {semantic_types[0]} and {semantic_types[1]}")
     if semantic_types and class_name not in dialect.quantities:
         subject = f"in DTDL {dialect.version} {_a(class_name)}"
         raise RuleError(Rule.TYPE, f"{subject} cannot have the semantic type {semantic_types[0]}")
-    others = [each for each in types if each != class_name and each not in dialect.units]
-    for each in others:
-        cotype = dialect.cotypes.get(each)
+    others = [kind for kind in types if kind != class_name and kind not in dialect.units]
+    for other in others:
+        cotype = dialect.cotypes.get(other)
         if cotype and class_name in cotype.classes:
             if cotype.needs and cotype.needs not in others:
-                raise RuleError(Rule.TYPE, f"{_a(each)} must also be {_a(cotype.needs)}")
-        elif not dialect.lenient or each in dialect.terms or each.startswith("dtmi:"):
-            hint = _hint(each, dialect.units, dialect)
-            raise RuleError(Rule.TYPE, f"{_a(class_name)} cannot also be {cite(each)}{hint}")
+                raise RuleError(Rule.TYPE, f"{_a(other)} must also be {_a(cotype.needs)}")
+        elif not dialect.lenient or other in dialect.terms or other.startswith("dtmi:"):
+            hint = _hint(other, dialect.units, dialect)
+            raise RuleError(Rule.TYPE, f"{_a(class_name)} cannot also be {cite(other)}{hint}")
     return class_name, "".join(semantic_types), tuple(others)
 
 

@@ -61,7 +61,7 @@ def _with_one_type(name: str, version: int, term: str, cotype: Cotype) -> Extens
 
 def _iot_central() -> Extension:
     def doubles(*names: str) -> dict[str, Any]:
-        return {"@type": "Object", "fields": [{"name": it, "schema": "double"} for it in names]}
+        return {"@type": "Object", "fields": [{"name": name, "schema": "double"} for name in names]}
 
     def vector_of(semantic_type: str) -> Cotype:
         unit = Key(terms=units_by_type(extended=False)[semantic_type])
@@ -109,12 +109,20 @@ def dialect_of(version: int, contexts: frozenset[str]) -> Dialect:
     base = language.DTDL_2 if version == V2 else language.DTDL_3
     if version == V3 and language.QUANTITATIVE_TYPES in contexts:
         base = language.DTDL_3_WITH_UNITS
-    chosen = {each: EXTENSIONS[each] for each in contexts if EXTENSIONS[each].version == version}
-    ids = {key: term for each in chosen.values() for key, term in each.ids.items()}
+    chosen = {
+        context: EXTENSIONS[context]
+        for context in contexts
+        if EXTENSIONS[context].version == version
+    }
+    ids = {key: term for extension in chosen.values() for key, term in extension.ids.items()}
     return replace(
         base,
         terms={**base.terms, **ids, **{term: term for term in ids.values()}},
         extensions=frozenset(chosen),
-        cotypes={key: it for each in chosen.values() for key, it in each.cotypes.items()},
-        schemas={key: it for each in chosen.values() for key, it in each.schemas.items()},
+        cotypes={
+            key: cotype
+            for extension in chosen.values()
+            for key, cotype in extension.cotypes.items()
+        },
+        schemas={key: it for extension in chosen.values() for key, it in extension.schemas.items()},
     )

@@ -34,7 +34,7 @@ class _Writer:
         self._size = 0
 
     def model(self, interface: Element) -> pb.Model:
-        contents = [self._content(each) for each in interface.children("contents")]
+        contents = [self._content(child) for child in interface.children("contents")]
         return pb.Model(
             id=interface.id,
             dtdl_version=interface.dialect.version,
@@ -48,10 +48,8 @@ class _Writer:
         content = partial(pb.Content, name=element.literals["name"], labels=self._labels(element))
         match element.class_name:
             case "Property":
-                quantity, writable = (
-                    self._quantity(element),
-                    element.literals.get("writable", False),
-                )
+                quantity = self._quantity(element)
+                writable = element.literals.get("writable", False)
                 return content(property=pb.PropertyContent(quantity=quantity, writable=writable))
             case "Telemetry":
                 return content(telemetry=self._quantity(element))
@@ -65,7 +63,7 @@ class _Writer:
                 relationship = pb.RelationshipContent(
                     target=element.literals.get("target", ""),
                     max_multiplicity=element.literals.get("maxMultiplicity", 0),
-                    properties=[self._field(each) for each in element.children("properties")],
+                    properties=[self._field(child) for child in element.children("properties")],
                 )
                 return content(relationship=relationship)
             case _:
@@ -97,14 +95,15 @@ class _Writer:
             case "Map":
                 return pb.ComplexSchema(map=self._quantity(element.children("mapValue")[0]))
             case "Enum":
-                values = [self._enum_value(each) for each in element.children("enumValues")]
+                values = [self._enum_value(child) for child in element.children("enumValues")]
                 return pb.ComplexSchema(enum=pb.EnumSchema(values=values))
             case _:
-                fields = [self._field(each) for each in element.children("fields")]
+                fields = [self._field(child) for child in element.children("fields")]
                 return pb.ComplexSchema(object=pb.ObjectSchema(fields=fields))
 
     def _enum_value(self, element: Element) -> pb.EnumValue:
-        name, value = element.literals["name"], element.literals["enumValue"]
+        name = element.literals["name"]
+        value = element.literals["enumValue"]
         self._count(str(value))
         return pb.EnumValue(name=name, value=to_wire(value), labels=self._labels(element))
 

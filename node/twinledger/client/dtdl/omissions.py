@@ -15,21 +15,23 @@ _TYPES_MAX: Final = 12
 
 def omissions(elements: Sequence[Element]) -> Iterator[str]:
     """Yields a warning for each kind of declaration that has no effect."""
-    typed = [each for each in elements if each.cotypes]
-    if overrides := [_name(each) for each in typed if OVERRIDE in each.cotypes]:
+    typed = [element for element in elements if element.cotypes]
+    if overrides := [_name(element) for element in typed if OVERRIDE in element.cotypes]:
         yield (
             f"A unit's override is not applied: {first_few(overrides, _NAMED_MAX)}."
             " Each is an ordinary property."
             " Whatever it says, a value is shown and converted in the unit of the model."
         )
-    annotations = (each for each in typed if ANNOTATION in each.cotypes)
-    if notes := [_name(each) for each in annotations if OVERRIDE not in each.cotypes]:
+    annotations = (element for element in typed if ANNOTATION in element.cotypes)
+    if notes := [
+        _name(annotation) for annotation in annotations if OVERRIDE not in annotation.cotypes
+    ]:
         named = first_few(notes, _NAMED_MAX)
         yield f"An annotation is stored without its link to what it annotates: {named}."
     types = Counter(
-        cite(cotype) + (" with its unit" if each.has_unused_unit else "")
-        for each in typed
-        for cotype in each.cotypes
+        cite(cotype) + (" with its unit" if element.has_unused_unit else "")
+        for element in typed
+        for cotype in element.cotypes
         if cotype not in (ANNOTATION, OVERRIDE)
     )
     if types:
@@ -40,9 +42,9 @@ def omissions(elements: Sequence[Element]) -> Iterator[str]:
 def protocol_1_omissions(elements: Sequence[Element]) -> Iterator[str]:
     """Yields the further warnings for a ledger on which protocol 2 is not in force."""
     properties = [
-        f"{each.literals['name']}.{_name(child)}"
-        for each in elements
-        for child in each.children("properties")
+        f"{element.literals['name']}.{_name(child)}"
+        for element in elements
+        for child in element.children("properties")
     ]
     if properties:
         yield (

@@ -83,7 +83,7 @@ def parse(documents: Mapping[str, bytes | str], known: Iterable[Model] = ()) -> 
         models = {}
         for model, definition in _translate(interfaces.values(), report):
             models[model.id], definitions[model.id] = model, definition
-        needed = dict.fromkeys(each for one in definitions.values() for each in one.needs)
+        needed = dict.fromkeys(need for one in definitions.values() for need in one.needs)
         missing = tuple(each for each in needed if not (each in definitions or each in interfaces))
         order = [] if report.problems else _compile(interfaces, definitions, report)
         if not report.problems:
@@ -137,7 +137,7 @@ def _is_meant_as_interface(content: Any) -> bool:
         content.get("type") == "Interface",
         "contents" in content,
     )  # one of them is common in other JSON
-    return sum(signs) > 1 or any(each == "Interface" or each.startswith("dtmi:") for each in words)
+    return sum(signs) > 1 or any(word == "Interface" or word.startswith("dtmi:") for word in words)
 
 
 def _read_interfaces(
@@ -151,13 +151,13 @@ def _read_interfaces(
             reader.read_document(content, Position(name))
             if isinstance(content, dict):
                 check_text_size(reader.elements[first:], len(text.strip()))
-    interfaces = [each for each in reader.elements if each.class_name == "Interface"]
+    interfaces = [element for element in reader.elements if element.class_name == "Interface"]
     if len(interfaces) > MODELS_MAX:
         message = f"at most {MODELS_MAX:,} models are checked together"
         report.add(interfaces[MODELS_MAX].position, Rule.CAPACITY, message)
     if not report.problems:
         check_structure(reader.elements, report)
-    return {} if report.problems else {each.id: each for each in interfaces}
+    return {} if report.problems else {interface.id: interface for interface in interfaces}
 
 
 def _read_json(text: bytes | str) -> Any:
@@ -233,7 +233,7 @@ def _position(interfaces: Mapping[str, Element], model_id: str, part: str) -> Po
     if interface is None:
         return Position("", model_id)
     contents = interface.children("contents")
-    links = [link for each in contents for link in each.links.get("schema", ())]
+    links = [link for element in contents for link in element.links.get("schema", ())]
     for link in (*interface.links.get("extends", ()), *links):
         if isinstance(link, Reference) and link.id == part:
             return link.position

@@ -147,7 +147,9 @@ class Report:
     def add(self, position: Position, rule: Rule, message: str) -> None:
         """Adds a problem. Whatever the message cites from a document must have passed `cite`."""
         verdict = _VERDICTS.get(rule, Verdict.INVALID)
-        document, model, path = printable(position.document), position.model, position.path
+        document = printable(position.document)
+        model = position.model
+        path = position.path
         self.problems.append(Problem(document, model, path, verdict, rule, message, _ADVICE[rule]))
         if len(self.problems) >= PROBLEMS_MAX:
             raise EnoughProblemsError

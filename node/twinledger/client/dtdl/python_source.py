@@ -76,7 +76,7 @@ class _Attribute(NamedTuple):
 
 def python_source(models: Iterable[Model]) -> str:
     """Returns a module with a class for each of some models, which include all that they need."""
-    return _Module({each.id: each for each in models}).text()
+    return _Module({model.id: model for model in models}).text()
 
 
 class _Module:
@@ -84,7 +84,7 @@ class _Module:
 
     def __init__(self, models: Mapping[str, Model]) -> None:
         self._models = models
-        needs = {key: read_model(each).needs for key, each in models.items()}
+        needs = {key: read_model(model).needs for key, model in models.items()}
         self._depths: dict[str, int] = {}
         for key in TopologicalSorter(needs).static_order():
             self._depths[key] = max((self._depths[need] + 1 for need in needs[key]), default=0)
@@ -124,7 +124,7 @@ class _Module:
         types: list[str] = []
         for schema, hint in zip(model.schemas, _schema_names(model, name), strict=True):
             types.append(self._complex(schema, hint, types))
-        attributes = [self._content(each, name, types) for each in model.contents]
+        attributes = [self._content(content, name, types) for content in model.contents]
         bases = ", ".join(self._bases(model)) or "typed.Properties"
         doc = _doc(model.labels) or f"The model {model.id}."
         self._add_class(name, bases, doc, attributes, f"MODEL = {_literal(model.id)}")
@@ -140,7 +140,7 @@ class _Module:
         if stand_in.__mro__[1:-1] != every:
             stand_in = type(model.id, every, {})
         self._stand_ins[model.id] = stand_in
-        return [self._names[each.__name__] for each in stand_in.__bases__ if each is not object]
+        return [self._names[base.__name__] for base in stand_in.__bases__ if base is not object]
 
     def _content(self, content: model_pb2.Content, owner: str, types: Sequence[str]) -> _Attribute:
         quantity = model_pb2.Quantity()
@@ -162,7 +162,8 @@ class _Module:
                 kind = "BareCommandType[" if request == "None" else f"CommandType[{request}, "
                 code = f" = typed.{kind}{response}]()"
             case _:
-                fields, hint = content.relationship.properties, owner + _capital(content.name)
+                fields = content.relationship.properties
+                hint = owner + _capital(content.name)
                 properties = self._object(fields, hint, types) if fields else "None"
                 code = f" = typed.RelationshipType[{properties}]()"
         return _Attribute(content.name, code, _doc(content.labels, quantity.unit))
@@ -181,11 +182,13 @@ class _Module:
             case "object":
                 return self._object(schema.object.fields, hint, types)
         lines = []
-        for each in schema.enum.values:
-            is_int = each.value.HasField("int_value")
-            value = each.value.int_value if is_int else _literal(each.value.string_value)
-            lines.append(f"{_usable(each.name, _NO_ENUM_NAMES)} = {value}")
-            lines += _docstring(_doc(each.labels))
+        for enum_value in schema.enum.values:
+            is_int = enum_value.value.HasField("int_value")
+            value = (
+                enum_value.value.int_value if is_int else _literal(enum_value.value.string_value)
+            )
+            lines.append(f"{_usable(enum_value.name, _NO_ENUM_NAMES)} = {value}")
+            lines += _docstring(_doc(enum_value.labels))
         name, is_new = self._name_of(("enum", *lines), hint)
         if is_new:
             self._used.add("Enum")
@@ -195,11 +198,11 @@ class _Module:
     def _object(self, fields: Iterable[model_pb2.Field], hint: str, types: Sequence[str]) -> str:
         attributes = [
             _Attribute(
-                each.name,
-                f": {self._type(each.quantity.schema, types)} | None = None",
-                _doc(each.labels, each.quantity.unit),
+                field.name,
+                f": {self._type(field.quantity.schema, types)} | None = None",
+                _doc(field.labels, field.quantity.unit),
             )
-            for each in fields
+            for field in fields
         ]
         name, is_new = self._name_of(("object", *attributes), hint)
         if is_new:
@@ -207,7 +210,9 @@ class _Module:
         return name
 
     def _geometry(self, schema: str) -> str:
-        key, kind, depth = ("geometry", schema), _capital(schema), _COORDINATE_DEPTHS[schema]
+        key = ("geometry", schema)
+        kind = _capital(schema)
+        depth = _COORDINATE_DEPTHS[schema]
         if key not in self._by_body:
             name = self._by_body[key] = self._unique(f"Geo{kind}")
             attributes = [

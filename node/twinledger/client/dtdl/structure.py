@@ -46,7 +46,9 @@ def check_text_size(elements: Sequence[Element], size: int) -> None:
     JSON is read without offsets, so the sizes of several are not known. The ledger's own limit on
     a model is far lower, and leaves out only comments, ids and white space.
     """
-    versions = [each.dialect.version for each in elements if each.class_name == "Interface"]
+    versions = [
+        element.dialect.version for element in elements if element.class_name == "Interface"
+    ]
     if versions == [language.V3] and size > language.INTERFACE_BYTES_MAX:
         limit = language.INTERFACE_BYTES_MAX
         raise RuleError(Rule.LIMIT, f"the text of an interface may have {limit:,} bytes")

@@ -24,10 +24,10 @@ def _quantities(model: pb.Model) -> Iterator[pb.Quantity]:
     for content in model.contents:
         yield from (content.property.quantity, content.telemetry)
         fields = (content.command.request, content.command.response)
-        yield from (each.quantity for each in (*fields, *content.relationship.properties))
+        yield from (field.quantity for field in (*fields, *content.relationship.properties))
     for schema in model.schemas:
         yield from (pb.Quantity(schema=schema.array), schema.map)
-        yield from (each.quantity for each in schema.object.fields)
+        yield from (field.quantity for field in schema.object.fields)
 
 
 def _labels(labels: pb.Labels) -> dict[str, Any]:
@@ -36,7 +36,7 @@ def _labels(labels: pb.Labels) -> dict[str, Any]:
 
 
 def _label(texts: Iterable[pb.LocalText]) -> str | dict[str, str]:
-    by_language = {each.language: each.text for each in texts}
+    by_language = {text.language: text.text for text in texts}
     return by_language["en"] if list(by_language) == ["en"] else by_language
 
 
@@ -49,16 +49,16 @@ class _Writer:
 
     def __init__(self, model: pb.Model) -> None:
         self._model = model
-        schemas = (each.schema for each in _quantities(model))
-        uses = Counter(each.complex for each in schemas if each.HasField("complex"))
+        schemas = (quantity.schema for quantity in _quantities(model))
+        uses = Counter(schema.complex for schema in schemas if schema.HasField("complex"))
         # The hash keeps these ids apart from those of every other model and version.
         stem = f"{model.id.partition(';')[0]}:schema_{sha256(model.id.encode()).hexdigest()[:8]}"
-        self._ids = {each: f"{stem}_{each};1" for each in sorted(uses) if uses[each] > 1}
+        self._ids = {use: f"{stem}_{use};1" for use in sorted(uses) if uses[use] > 1}
 
     def interface(self) -> dict[str, Any]:
         model = self._model
         context = f"dtmi:dtdl:context;{model.dtdl_version}"
-        has_units = any(each.semantic_type for each in _quantities(model))
+        has_units = any(quantity.semantic_type for quantity in _quantities(model))
         needs_extension = has_units and model.dtdl_version == language.V3
         keys = {
             "@context": [context, language.QUANTITATIVE_TYPES] if needs_extension else context,
@@ -66,7 +66,7 @@ class _Writer:
             "@type": "Interface",
             **_labels(model.labels),
             "extends": list(model.extends),
-            "contents": [self._content(each) for each in model.contents],
+            "contents": [self._content(content) for content in model.contents],
             "schemas": [{"@id": name, **self._complex(at)} for at, name in self._ids.items()],
         }
         return {key: value for key, value in keys.items() if value != []}
@@ -124,19 +124,19 @@ class _Writer:
             case "enum":
                 return _enum(schema.enum)
             case _:
-                fields = [self._field("Field", each) for each in schema.object.fields]
+                fields = [self._field("Field", field) for field in schema.object.fields]
                 return {"@type": "Object", "fields": fields}
 
 
 def _enum(enum: pb.EnumSchema) -> dict[str, Any]:
-    has_ints = any(each.value.HasField("int_value") for each in enum.values)
+    has_ints = any(value.value.HasField("int_value") for value in enum.values)
     values = [
         {
-            "name": each.name,
-            "enumValue": each.value.int_value if has_ints else each.value.string_value,
-            **_labels(each.labels),
+            "name": value.name,
+            "enumValue": value.value.int_value if has_ints else value.value.string_value,
+            **_labels(value.labels),
         }
-        for each in enum.values
+        for value in enum.values
     ]
     value_schema = "integer" if has_ints else "string"
     return {"@type": "Enum", "valueSchema": value_schema, "enumValues": values}

@@ -38,7 +38,8 @@ async def read_uses(session: Session, reads: Reads, prove: Prove) -> list[Member
     """Returns every member's use of its voted allowance, or else of the asked node's default."""
     voted = await _voted_uses(session, reads, prove)
     status = await session.ask(read_status, None)
-    default, uses = status.default_allowance, []
+    default = status.default_allowance
+    uses = []
     for member, use in voted.items():
         if use is None and default is not None:
             counters = {TOTAL: default.used_bytes.get(member, 0)}
@@ -57,6 +58,7 @@ async def _voted_uses(session: Session, reads: Reads, prove: Prove) -> dict[str,
     proof = await prove(proofs.state([ALLOWANCES_KEY, *map(allowances.used_key, members)]))
     records = cast("StateClaim", proof.proven.disclosed).values
     values = {record.key: record.value for record in records}
-    agreed, state = allowances.read_numbers(values[ALLOWANCES_KEY]), cast("StateView", values)
+    agreed = allowances.read_numbers(values[ALLOWANCES_KEY])
+    state = cast("StateView", values)
     now_us = session.time.now_us
     return {member: allowances.use_of(state, agreed, member, now_us) for member in members}

@@ -203,7 +203,8 @@ class Governance:
         (successor,) = file.member.nodes
         state = await self._newest_state()
         answering = await self._answering_nodes()
-        before, after = state.consortium, with_join_file(state.consortium, file)
+        before = state.consortium
+        after = with_join_file(state.consortium, file)
         if (faults := node_faults(before, after)) and not force:
             raise LedgerError(Code.ADDRESS_UNUSABLE, "; ".join(faults))
         warnings = risks.replacement_warnings(before, NodeId(node_id), successor.node_id, answering)

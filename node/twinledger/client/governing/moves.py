@@ -26,7 +26,8 @@ async def check_move(
     Raises:
         LedgerError: ADDRESS_UNUSABLE, unless with `force`.
     """
-    faults, warnings = node_faults(before, after), []
+    faults = node_faults(before, after)
+    warnings = []
     for new in [] if faults else new_addresses(before, after):
         fault, is_silent = await asyncio.to_thread(_try, before, new, uses_tls)
         if fault:

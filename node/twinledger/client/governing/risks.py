@@ -32,7 +32,8 @@ def namespace_warnings(planned: Plan) -> list[str]:
     if isinstance(planned.change, GrantNamespaces):
         member, granted = planned.change.member, planned.change.namespaces
     elif planned.newcomer:
-        member, granted = planned.newcomer.name, (f"dtmi:{planned.newcomer.name}",)
+        member = planned.newcomer.name
+        granted = (f"dtmi:{planned.newcomer.name}",)
     else:
         return warnings
     return warnings + [
@@ -53,7 +54,8 @@ def quorum_warnings(planned: Plan, answering: Collection[NodeId]) -> list[Findin
             "anything later would be certified before others are back or replaced "
             "(docs/operations/replace.md)."
         )
-    before, after = Quorums.of(planned.before), Quorums.of(planned.after)
+    before = Quorums.of(planned.before)
+    after = Quorums.of(planned.after)
     members = len(after.nodes)
     if after.certifying > max(default_quorum(members), before.certifying):
         warnings.append(
@@ -87,7 +89,8 @@ def replacement_warnings(
     consortium: Consortium, old: NodeId, new: NodeId, answering: Collection[NodeId]
 ) -> list[Finding]:
     """Returns warnings if a replacement needs one of its two nodes because others are down."""
-    quorums, warnings = Quorums.of(consortium), []
+    quorums = Quorums.of(consortium)
+    warnings = []
     others = set(answering) - {old, new}
     if old in answering and len(others.intersection(quorums.nodes)) < quorums.ordering:
         warnings.append(

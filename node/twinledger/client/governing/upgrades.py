@@ -54,7 +54,8 @@ class Readiness:
     @property
     def stops_ledger(self) -> bool:
         """Whether too few nodes would be left to order blocks, or to certify them."""
-        ready, quorums = self.obstacles.keys() - self.not_ready, self.quorums
+        ready = self.obstacles.keys() - self.not_ready
+        quorums = self.quorums
         can_certify = len(ready.intersection(quorums.cosigning)) >= quorums.certifying
         return len(ready) < quorums.ordering or not can_certify
 
@@ -133,7 +134,8 @@ async def upgrade_warnings(
 
     `votes` is the number of approvals that are still needed after the caller's.
     """
-    warnings, before = [], f"before block {change.activation_height:,}"
+    warnings = []
+    before = f"before block {change.activation_height:,}"
     if readiness.not_ready:
         nodes = ", ".join(readiness.not_ready)
         outcome = (

@@ -70,7 +70,8 @@ def from_json(content: Any, path: str = "") -> Operation:
 
 def _ask_from_json(content: dict[str, Any], path: str) -> Operation:
     """Reads an approval, whose operations accept all that others do."""
-    waiting, position = content.get("operations"), json_form.join(path, "operations")
+    waiting = content.get("operations")
+    position = json_form.join(path, "operations")
     if not isinstance(waiting, list):
         json_form.refuse(position, "expected a list of operations")
     operation = json_form.message_from_json(Operation, {**content, "operations": []}, path)
@@ -99,10 +100,10 @@ def _escape_names(message: Any) -> None:
 def _expand(shorthand: str, entries: Any, path: str) -> list[Change]:
     """Returns the changes that one shorthand stands for."""
     if shorthand == "delete":
-        if not isinstance(entries, list) or not all(isinstance(each, str) for each in entries):
+        if not isinstance(entries, list) or not all(isinstance(entry, str) for entry in entries):
             json_form.refuse(path, "expected a list of paths")
         return [
-            Change(path=each, section=SECTIONS[Section.REPORTED], delete=True) for each in entries
+            Change(path=entry, section=SECTIONS[Section.REPORTED], delete=True) for entry in entries
         ]
     if not isinstance(entries, dict):
         json_form.refuse(path, "expected an object of paths and values")

@@ -23,7 +23,7 @@ _WARNINGS_MAX: Final = 8
 
 def doubts(operations: Iterable[Operation], now_us: int) -> list[Finding]:
     """Returns the first few warnings, each once. They quote no value, so a stream repeats them."""
-    texts = [text for each in operations for text in _of_operation(each, now_us)]
+    texts = [text for operation in operations for text in _of_operation(operation, now_us)]
     return texts and [*dict.fromkeys(texts)][:_WARNINGS_MAX]
 
 

@@ -56,14 +56,15 @@ def fits(operation: Operation, model: ResolvedModel) -> bool:
 def is_routine(update: UpdateTwin, model: ResolvedModel | None) -> bool:
     """Returns whether an update only sets scalars that fit, and has no time, object or position."""
     try:
-        for each in update.changes[:]:
-            path, kind = each.path, each.set.WhichOneof("kind") or ""
+        for change in update.changes[:]:
+            path = change.path
+            kind = change.set.WhichOneof("kind") or ""
             if kind not in _SCALARS or "/" in path or degrees_of(path):
                 return False
-            slot = Slot.DESIRED if each.section == SECTION_DESIRED else Slot.REPORTED
+            slot = Slot.DESIRED if change.section == SECTION_DESIRED else Slot.REPORTED
             value_type = model and _type_of(model, slot, path)
             if value_type and _WHOLLY.get(value_type.text) != kind:
-                value_type.conform(getattr(each.set, kind))
+                value_type.conform(getattr(change.set, kind))
     except LedgerError:
         return False
     return not update.HasField("observed_at_us")
@@ -86,7 +87,9 @@ def fitted(operation: Operation, model: ResolvedModel) -> Operation:
     if operation.HasField("record"):
         del result.record.batches[:]
     for batch in operation.record.batches:
-        values = [fit(Slot.SERIES, batch.series, each) for each in batch_values(batch)]
+        values = [
+            fit(Slot.SERIES, batch.series, batch_value) for batch_value in batch_values(batch)
+        ]
         if not values or len(values) != len(batch.times_us):
             return operation  # nodes say what is wrong with it
         for part in cut_into_batches(checked_samples(batch.times_us[:], values)):
@@ -99,10 +102,10 @@ def _values(operation: Operation) -> Iterator[tuple[Slot, str, Value]]:
     kind = operation.WhichOneof("kind") or ""
     message = getattr(operation, kind)
     if kind in WITH_CHANGES:
-        for each in message.changes[:]:
-            if not each.HasField("delete"):
-                slot = Slot.DESIRED if each.section == SECTION_DESIRED else Slot.REPORTED
-                yield slot, each.path, each.set
+        for change in message.changes[:]:
+            if not change.HasField("delete"):
+                slot = Slot.DESIRED if change.section == SECTION_DESIRED else Slot.REPORTED
+                yield slot, change.path, change.set
     elif kind == "relate":
         for entry in message.properties.map_value.entries:
             yield Slot.RELATIONSHIP, f"{message.name}/{entry.key}", entry.value

@@ -74,11 +74,13 @@ class Forms:
         is_thorough: bool = False,
     ) -> list[set[str]]:
         """Returns for each transaction the twins that may not take it as it is."""
-        hints, doubts = self._models.hints, [set[str]() for _ in transactions]
-        writes, read = _writes(transactions), dict[str, Twin | None]()
+        hints = self._models.hints
+        doubts = [set[str]() for _ in transactions]
+        writes = _writes(transactions)
+        read = dict[str, Twin | None]()
         until = time.monotonic() + self._session.seconds(seconds) / 3
-        if unknown := {each[4] for each in writes if is_thorough or each[4] not in hints}:
-            unknown -= {each[4] for each in writes if each[2] in _NAMES_MODEL}
+        if unknown := {write[4] for write in writes if is_thorough or write[4] not in hints}:
+            unknown -= {write[4] for write in writes if write[2] in _NAMES_MODEL}
         if unknown:
             await self._models.look_up(unknown, seconds, is_thorough=is_thorough)
         for number, operation, kind, message, twin_id in writes:
@@ -111,8 +113,8 @@ class Forms:
 
     def _is_ahead(self, operation: Operation) -> bool:
         latest_us = self._session.time.now_us + SAMPLE_LEAD_US_MAX
-        columns = [it.times_us for it in operation.record.batches[:]]
-        return max([it[-1] for it in columns if it], default=0) > latest_us
+        columns = [batch.times_us for batch in operation.record.batches[:]]
+        return max([column[-1] for column in columns if column], default=0) > latest_us
 
     async def _is_reshaped(
         self,
@@ -141,9 +143,10 @@ class Forms:
 
     def forget(self, operations: Sequence[Operation]) -> None:
         """Notes that operations have had no effect. A twin that was missing may exist soon."""
-        for each in operations:
-            twin_id, hints = changed_twin(each), self._models.hints
-            if each.WhichOneof("kind") in _NAMES_MODEL or not hints.get(twin_id):
+        for operation in operations:
+            twin_id = changed_twin(operation)
+            hints = self._models.hints
+            if operation.WhichOneof("kind") in _NAMES_MODEL or not hints.get(twin_id):
                 hints.pop(twin_id, None)
 
     async def plan(
@@ -163,8 +166,8 @@ class Forms:
             LedgerError: BAD_VALUE for a position outside the globe; an object has no such form.
         """
         try:
-            for each in plan.meant:
-                registry.read_operation(each, self._session.limits)
+            for operation in plan.meant:
+                registry.read_operation(operation, self._session.limits)
         except LedgerError:  # nodes refuse it, and another form would hide the mistake
             return plan
         height = self._session.seen.height
@@ -185,20 +188,26 @@ class Forms:
         self, plan: WritePlan, twin_ids: Collection[str], seconds: float | None
     ) -> tuple[WritePlan, bool]:
         """Also returns whether all values fit. What cannot be read is left to the ledger."""
-        operations, do_fit, heights, models = [*plan.meant], True, [], []
+        operations = [*plan.meant]
+        do_fit = True
+        heights = []
+        models = []
         deadline = Deadline(self._session.seconds(seconds))
         for twin_id in sorted(twin_ids):
-            twin, named = None, []
+            twin = None
+            named = []
             async with best_effort(self._session, deadline.remaining):
                 if not _creates(operations, twin_id):
                     twin = await self._models.twin(twin_id)
                 model_id = twin.model if twin else ""
-                for each in operations:
+                for operation in operations:
                     model = None
-                    if changed_twin(each) == twin_id:
-                        model_id = each.create_twin.model or each.migrate_twin.model or model_id
+                    if changed_twin(operation) == twin_id:
+                        model_id = (
+                            operation.create_twin.model or operation.migrate_twin.model or model_id
+                        )
                         model = await self._models.get(model_id)
-                    named.append(fitted(each, model) if model else each)
+                    named.append(fitted(operation, model) if model else operation)
                     do_fit = do_fit and (model is None or fits(named[-1], model))
             objects.check_geometries(operations, twin_id, twin)
             if len(named) == len(operations):
@@ -229,12 +238,14 @@ class Forms:
     def _note_form(self, twin_id: str, meant: Sequence[Operation], *, is_reshaped: bool) -> None:
         if len(self._reshaped) + len(self._elsewhere) >= _REMEMBERED_MAX:
             self._reshaped, self._elsewhere = set(), set()
-        own = [each.update_twin for each in meant if each.update_twin.twin_id == twin_id]
+        own = [
+            operation.update_twin for operation in meant if operation.update_twin.twin_id == twin_id
+        ]
         self._elsewhere.update(*map(_off_globe, () if is_reshaped else own))
         self._reshaped.discard(twin_id)
         if is_reshaped:
             self._reshaped.add(twin_id)
-            for name in {it for each in own for it in changed_objects(each)}:
+            for name in {item for twin in own for item in changed_objects(twin)}:
                 del self._alike[name]
 
 
@@ -256,16 +267,16 @@ def _writes(
 def changed_objects(message: Any) -> set[str]:
     """Returns the properties that may be objects: `site/` if by fields, and `site` if whole."""
     return {
-        each.path[: each.path.find("/") + 1 or None]
-        for each in message.changes[:]
-        if "/" in each.path or each.HasField("delete") or each.set.HasField("map_value")
+        change.path[: change.path.find("/") + 1 or None]
+        for change in message.changes[:]
+        if "/" in change.path or change.HasField("delete") or change.set.HasField("map_value")
     }
 
 
 def _off_globe(message: Any) -> set[tuple[str, str]]:
-    named = (each for each in message.changes[:] if each.path.endswith("/coordinates"))
+    named = (change for change in message.changes[:] if change.path.endswith("/coordinates"))
     return {(message.twin_id, each.path) for each in named if objects.may_be_off_globe(each)}
 
 
 def _creates(transaction: Sequence[Operation], twin_id: str) -> bool:
-    return any(each.create_twin.twin_id == twin_id for each in transaction)
+    return any(operation.create_twin.twin_id == twin_id for operation in transaction)

@@ -17,11 +17,13 @@ def misread(
     (before, keys), (after, _) = part_at(old, path), part_at(new, path)
     for inner, item in _items((), value):
         if before and after:
-            at, name = (*keys, *inner), "/".join([path, *map(str, inner)])
-            was, becomes = before.unit(at), after.unit(at)
+            at = (*keys, *inner)
+            name = "/".join([path, *map(str, inner)])
+            was = before.unit(at)
+            becomes = after.unit(at)
             if was and becomes and was != becomes:
                 yield name, f"is in {was}, and would be read as {becomes}"
-            schemas = (it.complex_schema(it.quantity_at(at)) for it in (before, after))
+            schemas = (part.complex_schema(part.quantity_at(at)) for part in (before, after))
             for stored, was, becomes in _renumbered(*schemas):
                 if stored == item:
                     yield name, f"is {was}, and would be read as {becomes}"
@@ -63,18 +65,20 @@ def _quantities(part: Part, keys: Sequence[str]) -> dict[str, Quantity]:
         ">": command.request.quantity,
         "<": command.response.quantity,
     }
-    return own | {it.name: it.quantity for it in part.content.relationship.properties}
+    return own | {field.name: field.quantity for field in part.content.relationship.properties}
 
 
 def _inside(schema: ComplexSchema) -> dict[str, Quantity]:
-    fields = {each.name: each.quantity for each in schema.object.fields}
+    fields = {field.name: field.quantity for field in schema.object.fields}
     return fields | {"*": schema.map, "[]": Quantity(schema=schema.array)}
 
 
 def _renumbered(old: ComplexSchema, new: ComplexSchema) -> list[tuple[object, str, str]]:
     """Returns each enum value whose name moves to or from another, with its old and new name."""
-    was: dict[object, str] = {from_message(it.value): it.name for it in old.enum.values}
-    becomes: dict[object, str] = {from_message(it.value): it.name for it in new.enum.values}
+    was: dict[object, str] = {from_message(value.value): value.name for value in old.enum.values}
+    becomes: dict[object, str] = {
+        from_message(value.value): value.name for value in new.enum.values
+    }
     kept = {*was.values()} & {*becomes.values()}
     changed = [(it, name, becomes[it]) for it, name in was.items() if becomes.get(it, name) != name]
     return [each for each in changed if not kept.isdisjoint(each[1:])]

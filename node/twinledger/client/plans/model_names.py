@@ -87,7 +87,9 @@ class ModelResolver:
             for name in short_names:
                 if (member, name) not in self._is_used:
                     self._is_used[member, name] = await _uses_label(self._reads, member, name)
-            return names.with_labels({it for it in short_names if self._is_used[member, it]})
+            return names.with_labels(
+                {short_name for short_name in short_names if self._is_used[member, short_name]}
+            )
 
     async def resolved(
         self, operations: Sequence[Operation], member: str, *, is_thorough: bool = False
@@ -97,7 +99,11 @@ class ModelResolver:
         Raises:
             AmbiguousModel: for a short name that may mean several things.
         """
-        new_ids = [it.register_model.model.id for it in operations if it.HasField("register_model")]
+        new_ids = [
+            operation.register_model.model.id
+            for operation in operations
+            if operation.HasField("register_model")
+        ]
         result = [*operations]
         for index, kind, name in _named_models(operations):
             owner = "" if kind == "migrate_twin" else member  # no migration leads to a label
@@ -134,7 +140,7 @@ async def _uses_label(reads: Reads, member: str, label: str) -> bool:
     protocol = (await reads.consortium(None, allow_uncertified=True)).protocol_in_force
     if Feature.FLEET_RIGHTS.is_in(protocol):
         rights = await reads.fleet_rules(member, None)
-        if any(each.model == label for each in rights):
+        if any(right.model == label for right in rights):
             return True
     if Feature.PRIVATE_SERIES.is_in(protocol):
         with suppress_codes(Code.ACCESS_DENIED):  # only a proof of absence can be denied

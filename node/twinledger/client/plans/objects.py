@@ -26,7 +26,7 @@ _Stored: TypeAlias = dict[str, PropertyValue]
 
 def expected_versions(transaction: Iterable[Operation]) -> list[int]:
     """Returns the version that each operation expects; 0 for none."""
-    return [getattr(_message(each), "expected_version", 0) for each in transaction]
+    return [getattr(_message(operation), "expected_version", 0) for operation in transaction]
 
 
 def reshaped(transaction: Sequence[Operation], twin_id: str, twin: Twin | None) -> list[Operation]:
@@ -43,11 +43,14 @@ def reshaped(transaction: Sequence[Operation], twin_id: str, twin: Twin | None) 
     stored: dict[Section, _Stored] = {section: {} for section in Section}
     for held in twin.properties if twin else ():
         stored[held.section][held.path] = held.value
-    result = [deepcopy(each) if changed_twin(each) == twin_id else each for each in transaction]
-    own = [_message(each) for each in result if changed_twin(each) == twin_id]
+    result = [
+        deepcopy(operation) if changed_twin(operation) == twin_id else operation
+        for operation in transaction
+    ]
+    own = [_message(operation) for operation in result if changed_twin(operation) == twin_id]
     for message in own:
         meant = [it for it in getattr(message, "changes", ()) if isinstance(it, Change)]
-        changes = [new for each in meant for new in _apply(deepcopy(each), stored, twin)]
+        changes = [new for change in meant for new in _apply(deepcopy(change), stored, twin)]
         if changes != meant:
             del message.changes[:]
             message.changes.extend(_last_of_each_run(changes))
@@ -66,7 +69,7 @@ def reshaped(transaction: Sequence[Operation], twin_id: str, twin: Twin | None) 
 def check_geometries(transaction: Sequence[Operation], twin_id: str, twin: Twin | None) -> None:
     """Does what `check_positions` does, for each object whose field `coordinates` is set."""
     values = {f"{it.section}/{it.path}": it.value for it in (twin.properties if twin else ())}
-    own = [_message(each) for each in transaction if changed_twin(each) == twin_id]
+    own = [_message(operation) for operation in transaction if changed_twin(operation) == twin_id]
     for each in own:  # the history keeps a position that a later operation replaces
         _check_step([it for it in getattr(each, "changes", ()) if isinstance(it, Change)], values)
 
@@ -74,7 +77,11 @@ def check_geometries(transaction: Sequence[Operation], twin_id: str, twin: Twin 
 def _check_step(changes: Sequence[Change], values: _Stored) -> None:
     for change in map(ChangedProperty.from_message, changes):
         values[f"{change.section}/{change.path}"] = change.value
-    for path in (path_of(each) for each in changes if each.path.endswith("/coordinates")):
+    for path in (
+        path_of(property_change)
+        for property_change in changes
+        if property_change.path.endswith("/coordinates")
+    ):
         names = ("type", "coordinates", "unit")
         fields = {name: path.removesuffix("coordinates") + name for name in names}
         with_crs = (f"{k}/".rpartition("/crs/")[0] for k, it in values.items() if it is not None)
@@ -102,7 +109,8 @@ def _message(operation: Operation) -> Any:
 def _apply(message: Change, sections: dict[Section, _Stored], twin: Twin | None) -> list[Change]:
     """Applies a change to the stored values, and returns the changes that do so on the ledger."""
     change = ChangedProperty.from_message(message)
-    stored, is_deletion = sections[change.section], change.action is Action.DELETE
+    stored = sections[change.section]
+    is_deletion = change.action is Action.DELETE
     if (whole := _whole_above(change.path, stored)) is not None:
         stored[whole] = _with_field(stored[whole], whole, change)
         return [operations.set_property(whole, stored[whole], change.section)]

@@ -16,10 +16,10 @@ def changed_twin(operation: Operation) -> str:
 def needed_twins(operations: Iterable[Operation]) -> set[str]:
     """Returns the twins that operations change or relate to."""
     twin_ids = set()
-    for each in operations:
-        twin_ids.add(changed_twin(each))
-        if each.HasField("relate"):
-            twin_ids.add(each.relate.target_id)
+    for operation in operations:
+        twin_ids.add(changed_twin(operation))
+        if operation.HasField("relate"):
+            twin_ids.add(operation.relate.target_id)
     twin_ids.discard("")
     return twin_ids
 
@@ -35,23 +35,25 @@ class Ticket:
 
     def __init__(self, last: dict[str, "Ticket"], operations: Iterable[Operation]) -> None:
         """`last` has the last ticket of each twin's queue."""
-        self._last, self._twin_ids = last, needed_twins(operations)
+        self._last = last
+        self._twin_ids = needed_twins(operations)
         self._left: asyncio.Event | None = None
         self.earlier: list[Ticket] = []
-        for each in self._twin_ids:
-            if previous := last.get(each):
+        for twin_id in self._twin_ids:
+            if previous := last.get(twin_id):
                 self.earlier.append(previous)
-            last[each] = self
+            last[twin_id] = self
 
     async def wait(self, *, then_leaves: bool = False) -> None:
         """Waits until the earlier ones have left."""
-        earlier, self.earlier = self.earlier, []
-        for each in (it for it in earlier if it._twin_ids):
+        earlier = self.earlier
+        self.earlier = []
+        for ticket in (it for it in earlier if it._twin_ids):
             if then_leaves and [*map(self._last.get, self._twin_ids)] == [self]:
                 # Later writes wait for the same one, so that all wake and are signed together.
-                self._last[min(self._twin_ids)] = each
-            each._left = each._left or asyncio.Event()
-            await each._left.wait()
+                self._last[min(self._twin_ids)] = ticket
+            ticket._left = ticket._left or asyncio.Event()
+            await ticket._left.wait()
 
     def leave(self) -> None:
         """Lets the later ones go on."""

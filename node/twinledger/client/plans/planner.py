@@ -73,7 +73,9 @@ class Planner:
     """
 
     def __init__(self, session: Session, reads: Reads, sender: Sender) -> None:
-        self._session, self._reads, self._sender = session, reads, sender
+        self._session = session
+        self._reads = reads
+        self._sender = sender
         self._member = session.identity.member if session.identity else ""
         self._paid_until = float("-inf")
         """When the thorough writes so far are paid off, by the monotonic clock."""
@@ -125,7 +127,8 @@ class Planner:
             LedgerError: a time or position is impossible, or a model's name is ambiguous; as
                 `Lookout.before`.
         """
-        meant, member = tuple(operations), authors[0].member if authors else self._member
+        meant = tuple(operations)
+        member = authors[0].member if authors else self._member
         plan = WritePlan(meant, (), tuple(authors), current_consent().public, None, meant)
         if dry_run:  # otherwise it is checked when it is signed
             check_operations(meant, self._session.time.now_us)
@@ -165,7 +168,7 @@ class Planner:
 
     async def with_blind_rules(self, plan: WritePlan, seconds: float | None) -> WritePlan:
         """Stops a plan after which a rule would read a private series, unless that is confirmed."""
-        if _BLINDING.isdisjoint([each.WhichOneof("kind") for each in plan.operations]):
+        if _BLINDING.isdisjoint([operation.WhichOneof("kind") for operation in plan.operations]):
             return plan
         findings, error = await blind_rules.examine(self._session, plan.operations, seconds)
         plan = replace(plan, findings=(*plan.findings, *findings))
@@ -228,12 +231,13 @@ class Planner:
         is_backlog: bool = False,
     ) -> list[Finding]:
         """Returns the findings about times, and forgets those of the series that are erased."""
-        findings, has_times = list[Finding](), False
-        for each in operations:
-            kind = each.WhichOneof("kind")
+        findings = list[Finding]()
+        has_times = False
+        for operation in operations:
+            kind = operation.WhichOneof("kind")
             if kind == "erase_series" and not dry_run:
-                self._forget_erased(each)
-            has_times |= kind != "update_twin" or each.update_twin.HasField("observed_at_us")
+                self._forget_erased(operation)
+            has_times |= kind != "update_twin" or operation.update_twin.HasField("observed_at_us")
         findings += doubts.doubts(operations, self._session.time.now_us if has_times else 0)
         if has_times:
             late = await self.time_checks.warnings(
@@ -266,7 +270,8 @@ class Planner:
         self, bodies: Sequence[TransactionBody], seconds: float | None, *, pipelined: bool = False
     ) -> list[Finding]:
         """Returns the findings of transactions that are built already. They share their reads."""
-        findings, every = [], list[Operation]()
+        findings = []
+        every = list[Operation]()
         is_thorough = not pipelined and self._may_be_thorough()
         for body in bodies:
             every += (operations := body.operations[:])
@@ -282,7 +287,7 @@ class Planner:
         if self._session.allows_private_series:
             async with best_effort(self._session, seconds):
                 plan = await self.with_blind_rules(WritePlan((*every,)), seconds)
-                findings += [Finding(each.code, each) for each in plan.findings]
+                findings += [Finding(finding.code, finding) for finding in plan.findings]
         return findings + await self.of_values(every, seconds)
 
     async def check_signed(self, body: TransactionBody) -> None:
@@ -307,11 +312,11 @@ class Planner:
 
 def names_models(transaction: Sequence[Operation]) -> bool:
     """Returns whether a transaction names or registers a model."""
-    return not _WITH_MODELS.isdisjoint([each.WhichOneof("kind") for each in transaction])
+    return not _WITH_MODELS.isdisjoint([operation.WhichOneof("kind") for operation in transaction])
 
 
 def _has_samples(transaction: Sequence[Operation]) -> bool:
     """Returns whether a transaction records or corrects samples."""
     return not {"record", "correct_samples"}.isdisjoint(
-        [it.WhichOneof("kind") for it in transaction]
+        [operation.WhichOneof("kind") for operation in transaction]
     )

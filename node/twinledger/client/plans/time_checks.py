@@ -77,7 +77,8 @@ class TimeChecks:
         self._reads = PlainReads(session)
         self._known: dict[TwinKey, _Known] = {}
         self._read_count = 0
-        self._compared_count, self._compared_since = 0, -math.inf
+        self._compared_count = 0
+        self._compared_since = -math.inf
 
     async def warnings(
         self,
@@ -93,7 +94,10 @@ class TimeChecks:
         """
         if not (times := stated_times(operations)):
             return {}
-        exempt = {each.create_twin.twin_id for each in operations}, guarded_parts(operations)
+        exempt = (
+            {operation.create_twin.twin_id for operation in operations},
+            guarded_parts(operations),
+        )
         return await self.of_times(times, seconds, *exempt, dry_run=dry_run, is_backlog=is_backlog)
 
     async def of_times(
@@ -148,7 +152,8 @@ class TimeChecks:
         self, known: _Known, times_us: Sequence[int], now_us: int, is_backlog: bool
     ) -> bool:
         earliest_us: int = least(times_us)
-        age_us, is_behind = now_us - earliest_us, earliest_us <= known.latest_us
+        age_us = now_us - earliest_us
+        is_behind = earliest_us <= known.latest_us
         if self._read_count < THOROUGH_READS:
             return is_behind or age_us > SECOND_US
         is_live = not is_backlog and times_us[-1] > now_us - _FRESH_US and known.latest_us >= 0
@@ -205,7 +210,8 @@ class TimeChecks:
 
     async def _recorded(self, twin_id: str, series: str, times_us: list[int]) -> list[int] | None:
         """Returns the times of the samples in the span of some times; None if they are too many."""
-        first_us, last_us = min(times_us), max(times_us)
+        first_us = min(times_us)
+        last_us = max(times_us)
         hours = first_us - first_us % HOUR_US, last_us - last_us % HOUR_US + HOUR_US
         if not (count := await self._count(twin_id, series, *hours)):
             return []
@@ -220,11 +226,14 @@ class TimeChecks:
 
     async def _spans(self, twin: Twin, _parts: Collection[TwinKey], /) -> dict[str, range]:
         """Returns the times between which the samples of each series lie, by path."""
-        return {SERIES + it.name: range(it.earliest_us, it.latest_us + 1) for it in twin.series}
+        return {
+            SERIES + series.name: range(series.earliest_us, series.latest_us + 1)
+            for series in twin.series
+        }
 
     async def _count(self, twin_id: str, series: str, from_us: int, to_us: int) -> int:
         request = twin_requests.totals(twin_id, series, from_us, to_us)
-        return sum(each.count for each in await self._reads.totals(request, None))
+        return sum(totals.count for totals in await self._reads.totals(request, None))
 
     async def _times(
         self, twin_id: str, series: str, start: Timestamp, end: Timestamp
@@ -235,5 +244,5 @@ class TimeChecks:
 
 def _value_times(twin: Twin) -> list[tuple[str, int]]:
     origins = [(f"{each.section}/{each.path}", each.origin) for each in twin.properties]
-    origins += [(each.path, each.origin) for each in twin.contents if not each.erased]
+    origins += [(content.path, content.origin) for content in twin.contents if not content.erased]
     return [(path, origin.effective_time_us) for path, origin in origins]

@@ -31,7 +31,7 @@ def stated_times(operations: Iterable[Operation]) -> dict[TwinKey, list[int]]:
                     times.setdefault((twin_id, SERIES + batch.series), []).extend(times_us)
         elif kind in _DATED and (message := getattr(operation, kind)).HasField("observed_at_us"):
             changes = getattr(message, "changes", ())[:]
-            paths = [path_of(each) for each in changes if not each.HasField("increment")]
+            paths = [path_of(change) for change in changes if not change.HasField("increment")]
             for path in [message.path] if kind == "put_content" else paths:
                 times.setdefault((message.twin_id, path), []).append(message.observed_at_us)
     return times
@@ -39,7 +39,9 @@ def stated_times(operations: Iterable[Operation]) -> dict[TwinKey, list[int]]:
 
 def guarded_parts(operations: Iterable[Operation]) -> set[TwinKey]:
     """Returns the properties for which the ledger itself refuses a late value."""
-    return {*stated_times(each for each in operations if each.update_twin.unless_late)}
+    return {
+        *stated_times(operation for operation in operations if operation.update_twin.unless_late)
+    }
 
 
 def replaced_times(path: str, stored: Iterable[tuple[str, int]]) -> list[int]:
@@ -56,9 +58,11 @@ def time_warning(
 ) -> Finding | None:
     """Returns the warning for a part's new times, given those of its samples or its value."""
     if part[1].startswith(SERIES):
-        code, text = "SAMPLE_REPEATED", _repeated(part, times_us, earlier_us)
+        code = "SAMPLE_REPEATED"
+        text = _repeated(part, times_us, earlier_us)
     else:
-        code, text = "VALUE_IS_LATE", _late(part, [max(earlier_us, default=times_us[0]), *times_us])
+        code = "VALUE_IS_LATE"
+        text = _late(part, [max(earlier_us, default=times_us[0]), *times_us])
     return Finding(code, text, twin=part[0], path=part[1]) if text else None
 
 

@@ -115,7 +115,7 @@ class TwinModels:
     ) -> bool:
         """Returns whether values without a unit stay as they are, so that no proof is needed."""
         model = await self.hinted(hint, None)
-        return model is None or all(model.takes(slot, path, each) for each in values)
+        return model is None or all(model.takes(slot, path, value) for value in values)
 
     async def _model(self, model_id: str, reads: Reads) -> ResolvedModel | None:
         key = model_id, reads
@@ -123,7 +123,7 @@ class TwinModels:
             async with self._resolving:
                 if key not in self._resolved:
                     records = await resolve(reads, model_id)
-                    models = {name: each.model for name, each in records.items()}
+                    models = {name: record.model for name, record in records.items()}
                     self._resolved[key] = ResolvedModel(model_id, models, {})
         return self._resolved.get(key)
 
@@ -140,7 +140,8 @@ class TwinModels:
             await asyncio.wait([asking])
 
     async def _look_up(self, is_thorough: bool) -> None:
-        wanted, self._next = sorted(self._next[0] if self._next else ()), None
+        wanted = sorted(self._next[0] if self._next else ())
+        self._next = None
         async with best_effort(self._session, None):
             for start in range(0, len(wanted), _ASKED_MAX):
                 part = wanted[start : start + _ASKED_MAX]

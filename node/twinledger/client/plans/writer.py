@@ -72,7 +72,8 @@ class Writer:
         wait: Wait = Wait.COMMITTED,
     ) -> TransactionReceipt:
         """Plans and submits operations that succeed or fail together."""
-        began, seconds = time.monotonic(), self.session.seconds(seconds)
+        began = time.monotonic()
+        seconds = self.session.seconds(seconds)
         ticket = Ticket(self.planner.queues, operations)
         try:
             plan = await self.planner.plan(operations, seconds, authors)
@@ -100,7 +101,7 @@ class Writer:
 
     def co_authors(self, authors: Sequence[Identity]) -> list[str]:
         """Returns the names of the authors besides this client's own identity."""
-        return [each.name for each in authors if each.name != self.sender.signer().identity]
+        return [author.name for author in authors if author.name != self.sender.signer().identity]
 
     async def submit(
         self, plan: WritePlan, seconds: float | None, wait: Wait = Wait.COMMITTED
@@ -188,7 +189,8 @@ class Writer:
         rejection: Rejected | None,
         dry_run: bool,
     ) -> Result:
-        twin_ids, has_turn = {*map(changed_twin, plan.meant)} - {""}, dry_run
+        twin_ids = {*map(changed_twin, plan.meant)} - {""}
+        has_turn = dry_run
 
         async def renew(plan: WritePlan, rejection: Rejected | None) -> WritePlan:
             nonlocal has_turn
@@ -204,7 +206,9 @@ class Writer:
 
         async with AsyncExitStack() as stack:
             first = await renew(plan, rejection)
-            return await until_current(first, lambda it: attempt(it.operations), renew, _BUSY)
+            return await until_current(
+                first, lambda write_plan: attempt(write_plan.operations), renew, _BUSY
+            )
 
     async def _amended(
         self,

@@ -59,7 +59,9 @@ class Privacy(NamedTuple):
         Nor is that added beside `custodian`, or a carrier would get its rivals' legs.
         """
         readers = set(self.readers or ())
-        is_named = any(it in (EVERY_MEMBER, *subjects) or is_custodian(it) for it in readers)
+        is_named = any(
+            reader in (EVERY_MEMBER, *subjects) or is_custodian(reader) for reader in readers
+        )
         if own and not is_named:
             readers.add(f"member:{own}")
         if owner not in named_holders(readers):

@@ -67,7 +67,8 @@ class SegmentTransport:
             LedgerError: what the operation would be rejected with; HOLDER_REFUSED, CONTENT_QUOTA.
         """
         source = BytesIO(file) if isinstance(file, bytes) else file
-        start, identity = pb.StageSegmentRequest(copies=copies), self._session.identity
+        start = pb.StageSegmentRequest(copies=copies)
+        identity = self._session.identity
         start.start.author = identity.name if identity else ""
         start.start.size, start.start.expires_at_us = source.seek(0, SEEK_END), expires_at_us
         if isinstance(operation, SealDay):  # it may hold what the other holders have lost
@@ -118,7 +119,7 @@ class SegmentTransport:
                 break
             numbers = range(count + 1, record.segments + 1)
             entries += map(SegmentEntry.decode, numbers, page.entries, strict=False)
-        if chain_links(digest, (each.link for each in entries)) != record.digest:
+        if chain_links(digest, (entry.link for entry in entries)) != record.digest:
             raise LedgerError(
                 Code.ANSWER_UNPROVEN, "the segments do not lead to their day's digest"
             )
@@ -127,7 +128,7 @@ class SegmentTransport:
     async def used_seal(self, collection: str, day: int, record: Day) -> Seal | None:
         """Returns the seal from which the own node answers. It may lack that seal's segments."""
         page = await self._page(collection, day, record.segments, record.height)
-        return next((each for each in record.seals if each.number == page.seal), None)
+        return next((seal for seal in record.seals if seal.number == page.seal), None)
 
     async def read(
         self, collection: str, day: int, source: SegmentEntry | Seal, mirror: str
@@ -147,7 +148,8 @@ class SegmentTransport:
             min_height=source.height if isinstance(source, Seal) else source.origin.height,
             mirror=mirror,
         )
-        most, size = erased_limits(SEAL if request.seal else SEGMENT).file_bytes, 0
+        most = erased_limits(SEAL if request.seal else SEGMENT).file_bytes
+        size = 0
         nodes = self._own_nodes()
         for node in nodes:
             call = node.segments.ReadSegment(request)
@@ -175,7 +177,8 @@ class SegmentTransport:
         request = pb.ConfirmErasuresRequest(
             mirror=mirror, height=height, time_us=time_us, retired=retired
         )
-        times_us, failures = [], []
+        times_us = []
+        failures = []
         for node in self._own_nodes():
             try:
                 answer = await node.segments.ConfirmErasures(request, timeout=ATTEMPT_SECONDS)
@@ -188,11 +191,11 @@ class SegmentTransport:
 
     def nodes_of(self, readers: Sequence[str]) -> list[RemoteNode]:
         """Returns the known nodes of the readers' members, the own first; raises NO_SUCH_NODE."""
-        members = set[str](holders_of(each for each in readers if each != EVERY_MEMBER))
+        members = set[str](holders_of(reader for reader in readers if reader != EVERY_MEMBER))
         if EVERY_MEMBER in readers:
             members = {self._holders.own, *members}
         nodes = self._holders.nodes(members)
-        if nodes := [each for each in nodes if self._holders.member(each) in members]:
+        if nodes := [node for node in nodes if self._holders.member(node) in members]:
             return nodes
         detail = f"the samples are only for {', '.join(sorted(members))}; this client knows none"
         raise LedgerError(Code.NO_SUCH_NODE, f"{detail} of their nodes")
@@ -236,7 +239,8 @@ async def _upload(
     node: RemoteNode, start: pb.StageSegmentRequest, file: IO[bytes], patience: Patience
 ) -> None:
     """Sends a file, but only once the node has accepted its operation."""
-    final, seconds = FinalStatus(), patience.seconds
+    final = FinalStatus()
+    seconds = patience.seconds
     call: Any = final.of(node.segments.StageSegment())  # type: ignore[call-arg]
     try:
         # A write fails if the node has ended the call; the next read then says why.

@@ -50,7 +50,8 @@ async def agreed[Answer](
         LedgerError: NOT_AGREED.
     """
     seconds = session.seconds(timeout_seconds)
-    deadline, required = Deadline(min(seconds, _AGREE_SECONDS)), needed(members)
+    deadline = Deadline(min(seconds, _AGREE_SECONDS))
+    required = needed(members)
     min_height = session.seen.height
     while True:
         answers = await ask_all(session.nodes, read, min(deadline.remaining, _ANSWER_SECONDS))
@@ -79,7 +80,8 @@ async def executed_height(session: Session) -> int:
     """
 
     async def read(node: RemoteNode, seconds: float) -> tuple[int, None]:
-        deadline, leader_deadline = Deadline(seconds), Deadline(seconds * 2 / 3)
+        deadline = Deadline(seconds)
+        leader_deadline = Deadline(seconds * 2 / 3)
         signing_before = session.nodes.signing_seconds
         try:
             read_height = node.ledger.GetReadHeight(
@@ -107,18 +109,20 @@ def _best_supported[Answer](
     An honest node has reached the returned height, since at most `required - 1` nodes lie.
     """
     groups: list[list[ReportedAnswer[Answer]]] = []
-    for each in answers:
-        group = next((group for group in groups if group[0].answer == each.answer), None)
+    for answer in answers:
+        group = next((group for group in groups if group[0].answer == answer.answer), None)
         if group is None:
-            groups.append([each])
+            groups.append([answer])
         else:
-            group.append(each)
+            group.append(answer)
 
     def height(group: list[ReportedAnswer[Answer]]) -> int:
-        return sorted((each.height for each in group), reverse=True)[:required][-1]
+        return sorted((reported_answer.height for reported_answer in group), reverse=True)[
+            :required
+        ][-1]
 
     if not groups:
         return None
     best = max(groups, key=lambda group: (min(len(group), required), height(group)))
-    nodes = tuple(name for each in best for name in each.nodes)
+    nodes = tuple(name for reported_answer in best for name in reported_answer.nodes)
     return ReportedAnswer(best[0].answer, height(best), nodes)

@@ -30,6 +30,6 @@ async def best_effort(session: Session, timeout_seconds: float | None) -> AsyncI
 
 def some(names: Collection[str]) -> str:
     """Returns the first few of the names that a node gave, such that none can pose as advice."""
-    first = [printable(each, _NAME_LENGTH_MAX) for each in sorted(names)[:_NAMED_MAX]]
+    first = [printable(name, _NAME_LENGTH_MAX) for name in sorted(names)[:_NAMED_MAX]]
     more = [f"{len(names) - len(first):,} more"] if len(names) > len(first) else []
     return listing(first + more).replace("`", "'")

@@ -35,7 +35,7 @@ async def read_custody(reads: Reads, twin_id: str, limit: int = 0, before: int =
     records = await _records(reads, keys) if keys else {}
     if not all(map(records.get, keys)):  # the right to read has ended meanwhile
         raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
-    entries = tuple(CustodyEntry.decode(records[each] or b"") for each in keys)
+    entries = tuple(CustodyEntry.decode(records[key] or b"") for key in keys)
     report = record.report or None
     return Custody(twin_id, owner, record.custodian, record.since_us, report, entries, earlier)
 
@@ -49,7 +49,8 @@ async def custodians(reads: Reads, twin_ids: Sequence[str]) -> dict[str, Custody
             reads, [key(it) for it in group for key in (twin_key, custody_key)]
         )
         for twin_id in group:
-            raw_twin, raw = records.get(twin_key(twin_id)), records.get(custody_key(twin_id))
+            raw_twin = records.get(twin_key(twin_id))
+            raw = records.get(custody_key(twin_id))
             if not raw_twin:
                 holders |= await custodians(reads, [twin_id]) if group[1:] else {twin_id: None}
             elif raw:

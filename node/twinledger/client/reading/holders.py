@@ -49,8 +49,8 @@ class Holders:
         """Returns the known nodes of the own member, and then those of `members`."""
         nodes = [node for group in self._session.nodes.by_address() for node in group]
         others = set(members) - {self.own}
-        own = [each for each in nodes if self.is_own(each)]
-        return own + [each for each in nodes if self.member(each) in others]
+        own = [remote_node for remote_node in nodes if self.is_own(remote_node)]
+        return own + [remote_node for remote_node in nodes if self.member(remote_node) in others]
 
     def is_own(self, node: RemoteNode) -> bool:
         """Returns whether a node belongs to the member of this client's identity."""
@@ -89,8 +89,8 @@ async def held_paths(session: Session, member: str) -> AsyncGenerator[HeldPath]:
 
     while True:
         page = await session.read(attempt)
-        for each in page.paths:
-            yield HeldPath(each.twin_id, each.path, tuple(each.other_holders))
+        for path in page.paths:
+            yield HeldPath(path.twin_id, path.path, tuple(path.other_holders))
         if not page.next_after:
             return
         request.after = page.next_after
@@ -107,9 +107,9 @@ def most_telling(subject: object, failures: Iterable[LedgerError]) -> LedgerErro
     """Returns the error to report when no node gave `subject` and none had the last word."""
     failures = list(failures)
     for code in (Code.CONTENT_MISMATCH, Code.CONTENT_LOST, Code.CONTENT_ERASED):
-        if matching := [each for each in failures if each.code is code]:
+        if matching := [failure for failure in failures if failure.code is code]:
             return matching[0]
-    reasons = dict.fromkeys(each.summary for each in failures[:3])
+    reasons = dict.fromkeys(failure.summary for failure in failures[:3])
     detail = "; ".join(reasons) or "this client knows no node of a holder"
     return LedgerError(Code.CONTENT_UNAVAILABLE, f"{subject} ({detail})")
 
@@ -134,7 +134,7 @@ class Patience:
 
     async def pause(self, failures: Iterable[LedgerError]) -> bool:
         """Waits before another round of the nodes; returns False if that cannot help."""
-        passing = [each for each in failures if each.code in RETRYABLE]
+        passing = [failure for failure in failures if failure.code in RETRYABLE]
         pause = self._pauses.next(passing[0]) if passing else self.remaining
         if pause >= self.remaining:
             return False

@@ -234,7 +234,7 @@ class LightClient:
             answer = await self.ask(
                 question, timeout_seconds, min_height=height, hint_height=hint_height
             )
-            values |= {each.key: each.value for each in answer.claim.values}
+            values |= {value.key: value.value for value in answer.claim.values}
             height = answer.height
             self.session.note_protocol(values.get(PROTOCOL_KEY) or b"")
         return values, height
@@ -271,7 +271,8 @@ class LightClient:
         self, trust: TrustState, question: Question, at_head: bool
     ) -> Callable[[RemoteNode, float], Awaitable[VerifiedClaim]]:
         """Returns the function that asks one node, and verifies its claim under `trust`."""
-        message, certificate = question.to_message(0), self._certificate
+        message = question.to_message(0)
+        certificate = self._certificate
         message.under_size = trust.size
 
         async def attempt(node: RemoteNode, seconds: float) -> VerifiedClaim:
@@ -309,7 +310,8 @@ class LightClient:
             The answer to the question, which saves a round trip. None if the question must be asked
                 separately, because the current head sufficed or the node refused to answer.
         """
-        since, required_height = time.monotonic(), self._required_height(min_height, seen)
+        since = time.monotonic()
+        required_height = self._required_height(min_height, seen)
         if not self._suffices(required_height, since):
             # Calls that were just woken go first, or a task that asks in a loop would starve them.
             await asyncio.sleep(0)
@@ -327,7 +329,8 @@ class LightClient:
             return None
         fetch = self._advancing = _Fetch(required_height)
         try:
-            previous, fetched_at = self.trust, time.monotonic()
+            previous = self.trust
+            fetched_at = time.monotonic()
             head = await self._fetch_newest(
                 previous, min_height, timeout_seconds, question, at_head, seen
             )
@@ -367,7 +370,8 @@ class LightClient:
                 detail = f"{node.address} cannot yet prove anything after block {required_height}"
                 raise LedgerError(Code.HEIGHT_NOT_REACHED, detail)
             bundle = Bundle.decode(raw)
-            certificate, claim = bundle.head.certificate, cast("HeadClaim", bundle.claim)
+            certificate = bundle.head.certificate
+            claim = cast("HeadClaim", bundle.claim)
             staleness = await _staleness(certificate, trust, is_checked=trust is not previous)
             proven_head = _ProvenHead(
                 bundle=raw,

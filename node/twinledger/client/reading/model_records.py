@@ -31,7 +31,7 @@ async def completed(
 ) -> dict[str, ModelRecord]:
     """Returns models together with all that they need, the needed first."""
     needs: dict[str, tuple[str, ...]] = {}
-    while unread := [each for each in records if each not in needs]:
+    while unread := [record for record in records if record not in needs]:
         needs |= {each: read_model(records[each].model).needs for each in unread}
         wanted = sorted({need for each in unread for need in needs[each]} - records.keys())
         records |= await reads.models(wanted, timeout_seconds)

@@ -124,9 +124,18 @@ class Past:
         if not (twin.partial and twin.private_series):
             return twin
         present = await self.reads.twin(twin.id, None)
-        numbers = {each.name: each.number for each in present.private_series}
-        readable = [each for each in twin.private_series if each.name in numbers]
-        series = [replace(each, number=numbers[each.name]) for each in readable]
+        numbers = {
+            private_series.name: private_series.number for private_series in present.private_series
+        }
+        readable = [
+            private_series
+            for private_series in twin.private_series
+            if private_series.name in numbers
+        ]
+        series = [
+            replace(private_series, number=numbers[private_series.name])
+            for private_series in readable
+        ]
         return replace(twin, private_series=tuple(series))
 
     async def _rebuild(
@@ -165,7 +174,8 @@ class Past:
         A node that is trusted withholds only what concerns hidden parts. Otherwise nothing is
         proven of a withheld update, not even that it lies after the height in question.
         """
-        request, version = GetHistoryRequest(twin_id=twin_id, page_size=PAGE_SIZE), 1
+        request = GetHistoryRequest(twin_id=twin_id, page_size=PAGE_SIZE)
+        version = 1
         try:
             async with aclosing(self.reads.history(request)) as updates:
                 async for update in updates:

@@ -112,7 +112,7 @@ class PlainReads:
 
         async def attempt(node: RemoteNode, seconds: float) -> dict[bytes, bytes | None]:
             claim = Bundle.decode((await node.ledger.Prove(request, timeout=seconds)).bundle).claim
-            return {each.key: each.value for each in cast("StateClaim", claim).values}
+            return {proof.key: proof.value for proof in cast("StateClaim", claim).values}
 
         return await self._session.read(attempt)
 
@@ -145,7 +145,9 @@ class PlainReads:
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[list[TwinUpdate], int]:
             page = await node.twins.GetHistory(request, timeout=seconds)
-            return [TwinUpdate.from_message(each) for each in page.updates], page.current_version
+            return [
+                TwinUpdate.from_message(twin_update) for twin_update in page.updates
+            ], page.current_version
 
         while True:
             updates, newest = await self._session.read(attempt)
@@ -248,7 +250,7 @@ class PlainReads:
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[FleetRule, ...]:
             answer = await node.twins.GetFleetRules(request, timeout=seconds)
-            return tuple(fleet_rule_of(each.model, each.rule) for each in answer.rules)
+            return tuple(fleet_rule_of(rule.model, rule.rule) for rule in answer.rules)
 
         return await self._session.read(attempt, timeout_seconds)
 
@@ -290,7 +292,7 @@ class PlainReads:
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[list[IdentityRecord], str]:
             page = await node.consortium.ListIdentities(request, timeout=seconds)
-            listed = [identity_from_message(each) for each in page.identities]
+            listed = [identity_from_message(identity) for identity in page.identities]
             return listed, page.next_after_identity
 
         while True:
@@ -329,7 +331,9 @@ class PlainReads:
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[list[ModelRecord], str]:
             page = await node.consortium.ListModels(request, timeout=seconds)
-            return [model_from_message(each) for each in page.records], page.next_after_id
+            return [
+                model_from_message(model_record) for model_record in page.records
+            ], page.next_after_id
 
         while True:
             records, request.after_id = await self._session.read(attempt)

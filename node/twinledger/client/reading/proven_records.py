@@ -54,14 +54,14 @@ def twin_of(claim: TwinClaim | PartsClaim, height: int) -> Twin:
 
 def summaries_of(claim: PartsClaim, height: int) -> dict[str, TwinSummary]:
     """Returns the summaries of a claim's twins by id."""
-    return {each.id: _summary(_record(each.id, each.record), height) for each in claim.twins}
+    return {twin.id: _summary(_record(twin.id, twin.record), height) for twin in claim.twins}
 
 
 def twins_of(claim: PartsClaim, height: int) -> dict[str, Twin]:
     """Returns the twins of a claim by id, each with the leaves that the claim discloses."""
     return {
         part.id: twin_with_leaves(
-            _record(part.id, part.record), [each.leaf for each in part.leaves], height, partial=True
+            _record(part.id, part.record), [leaf.leaf for leaf in part.leaves], height, partial=True
         )
         for part in claim.twins
     }
@@ -99,7 +99,7 @@ def _summary(twin: records.TwinRecord, height: int) -> TwinSummary:
 def block_of(claim: BlockClaim) -> Block:
     """Returns the block of a claim, without its kind, which the header does not record."""
     raw = claim.block.header
-    receipts = tuple(Receipt.decode(each) for each in claim.receipts)
+    receipts = tuple(Receipt.decode(receipt) for receipt in claim.receipts)
     header = BlockHeader.decode(raw)
     return Block(header, header_hash(raw), raw, None, claim.transactions, receipts)
 
@@ -114,7 +114,8 @@ def check_receipt(claim: TransactionClaim, reported: TransactionReceipt) -> None
         LedgerError: ANSWER_UNPROVEN if the claim proves another receipt.
     """
     _check_index(claim, reported.index)
-    header, receipt = BlockHeader.decode(claim.block.header), _receipt(claim)
+    header = BlockHeader.decode(claim.block.header)
+    receipt = _receipt(claim)
     proven = TransactionReceipt(
         transaction_id=receipt.transaction_id,
         height=header.height,
@@ -150,7 +151,7 @@ class ProvenTransaction:
         updates = update_queries.transaction_updates(
             self.outcome_proof.transaction, receipt, self.header, 0
         )
-        return {(each.twin_id, each.version): each for each in updates}
+        return {(update.twin_id, update.version): update for update in updates}
 
     def notices(self, index: int) -> list[twin_service_pb2.TwinUpdate]:
         """Returns the notices of its segments, given its position in its block."""
@@ -163,7 +164,7 @@ class ProvenTransaction:
 
     @cached_property
     def _of_effects(self) -> set[tuple[str, int]]:
-        return {(each.subject, each.version) for each in self.receipt.events if each.effect}
+        return {(event.subject, event.version) for event in self.receipt.events if event.effect}
 
 
 def transactions_of(claim: TransactionsClaim) -> Mapping[bytes, ProvenTransaction]:

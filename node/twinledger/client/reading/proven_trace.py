@@ -48,7 +48,8 @@ def walk(
     """Returns the trace over the proven twins; `truncated` depends on the node's hint."""
     edges = _edges(request, twins)
     depths = {request.twin_id: 0} if request.twin_id in twins else {}
-    level, followed = list(depths), list[TracedRelationship]()
+    level = list(depths)
+    followed = list[TracedRelationship]()
     for depth in range(1, len(twins) + 2):
         leaving = [each for twin_id in level for each in edges.get(twin_id, ())]
         followed.extend(edge for _, edge in leaving)
@@ -72,11 +73,15 @@ def _edges(request: twin_service_pb2.TraceRequest, twins: dict[str, Twin]) -> Ed
     down = request.direction == twin_service_pb2.DIRECTION_DOWNSTREAM
     edges: Edges = {}
     for source in twins.values():
-        for each in source.relationships:
-            wanted = not request.names or each.name in request.names
-            if wanted and each.target_id in twins:
-                traced = TracedRelationship(source.id, each.name, each.target_id)
-                near, far = (source.id, each.target_id) if down else (each.target_id, source.id)
+        for relationship in source.relationships:
+            wanted = not request.names or relationship.name in request.names
+            if wanted and relationship.target_id in twins:
+                traced = TracedRelationship(source.id, relationship.name, relationship.target_id)
+                near, far = (
+                    (source.id, relationship.target_id)
+                    if down
+                    else (relationship.target_id, source.id)
+                )
                 edges.setdefault(near, []).append((far, traced))
     for leaving in edges.values():
         leaving.sort(key=lambda each: (each[1].name, each[0]))

@@ -37,17 +37,17 @@ async def rule_page(
 
     async def attempt(node: RemoteNode, seconds: float) -> RulePage:
         page = await node.consortium.ListRules(request, timeout=seconds)
-        state: Mapping[bytes, bytes] = {each.key: each.value for each in page.records}
+        state: Mapping[bytes, bytes] = {record.key: record.value for record in page.records}
         names = [request.name] if request.name else sorted(rule_names(state))
         if names and names[0] <= request.after_name:
             raise LedgerError(Code.ANSWER_UNPROVEN, "a page is not in order")
         if light is not None and names:
             state = await _proven(light, names, state, request.version, page.height, seconds)
-        names = [each for each in names if rule_key(each) in state]
+        names = [name for name in names if rule_key(name) in state]
         if page.more and not names:
             raise LedgerError(Code.ANSWER_UNPROVEN, "no rule of a whole page can be proven yet")
         try:
-            versions = [v for each in names for v in versions_of(each, state, request.version)]
+            versions = [v for name in names for v in versions_of(name, state, request.version)]
         except LedgerError as error:
             raise LedgerError(Code.ANSWER_UNPROVEN, f"unreadable: {error.detail}") from None
         return RulePage(versions, names[-1] if page.more else "")
@@ -64,7 +64,8 @@ async def _proven(
     seconds: float,
 ) -> dict[bytes, bytes]:
     """Returns the proven records of some rules and of the consortium."""
-    state, height = dict[bytes, bytes](), 0
+    state = dict[bytes, bytes]()
+    height = 0
 
     async def prove(keys: Iterable[bytes]) -> None:
         nonlocal height

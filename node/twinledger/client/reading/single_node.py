@@ -43,10 +43,10 @@ async def read_proposals(node: RemoteNode, seconds: float) -> tuple[int, list[Pr
     """Returns a node's height and the newest proposals, at most a thousand, newest first."""
     request = consortium_service_pb2.ListProposalsRequest(page_size=PROPOSALS_MAX)
     response = await node.consortium.ListProposals(request, timeout=seconds)
-    proposals = [Proposal.decode(each.number, each.record) for each in response.proposals]
-    for each in proposals:
+    proposals = [Proposal.decode(record.number, record.record) for record in response.proposals]
+    for proposal in proposals:
         # A vote signs the change but not its proposer: a crafted name must not hide the change.
-        names.identity(each.proposer)
+        names.identity(proposal.proposer)
     return response.height, proposals
 
 
@@ -73,7 +73,8 @@ async def read_evidence(
     request = ledger_service_pb2.ListEvidenceRequest()
     response = await node.ledger.ListEvidence(request, timeout=seconds)
     return [
-        evidence_records.ListedEvidence.from_message(each, chain_id) for each in response.evidence
+        evidence_records.ListedEvidence.from_message(evidence, chain_id)
+        for evidence in response.evidence
     ]
 
 
@@ -94,8 +95,10 @@ async def read_twin(node: RemoteNode, seconds: float, request: GetTwinRequest) -
     ) -> list[GetTwinResponse | None]:
         answer = await node.twins.GetTwins(GetTwinsRequest(requests=requests), timeout=seconds)
         return [
-            response if response.HasField("twin") and response.twin.twin_id == it.twin_id else None
-            for it, response in zip(requests, answer.responses, strict=False)
+            response
+            if response.HasField("twin") and response.twin.twin_id == twin_request.twin_id
+            else None
+            for twin_request, response in zip(requests, answer.responses, strict=False)
         ]
 
     return await node.plain_twins.read(request, seconds, alone, together)
@@ -111,7 +114,7 @@ async def read_claim(node: RemoteNode, seconds: float, request: ProveRequest) ->
     async def together(twins: Sequence[TwinClaim], seconds: float) -> list[bytes | None]:
         shared = ProveTwinsRequest(twins=twins, under_size=request.under_size)
         answer = await node.ledger.ProveTwins(shared, timeout=seconds)
-        return [each or None for each in answer.claims[: len(twins)]]
+        return [claim or None for claim in answer.claims[: len(twins)]]
 
     if not request.HasField("twin"):
         return (await node.ledger.Prove(request, timeout=seconds)).claim

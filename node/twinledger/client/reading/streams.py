@@ -165,7 +165,8 @@ async def resuming[Message, Checked](
     Raises:
         LedgerError: no node served the stream within the client's timeout, or enough nodes refused.
     """
-    pauses, refusals = Pauses(session.nodes), Refusals(session.nodes)
+    pauses = Pauses(session.nodes)
+    refusals = Refusals(session.nodes)
     deadline: Deadline | None = None
     while True:
         node = refusals.next()

@@ -41,7 +41,7 @@ READ_AHEAD: Final = 32
 async def model_parents(reads: Reads) -> dict[str, list[str]]:
     """Returns the models that each registered model extends directly."""
     async with aclosing(reads.model_list(ListModelsRequest(page_size=PAGE_SIZE))) as records:
-        return {each.model.id: [*each.model.extends] async for each in records}
+        return {record.model.id: [*record.model.extends] async for record in records}
 
 
 class Listing:

@@ -43,10 +43,12 @@ def calendar_periods(
     """Returns a request for each step of a zone's calendar between two bounds."""
     steps = calendar.Steps.parse(every, zones.zone_named(tz))
     from_us, to_us = (
-        zones.local_microseconds(each, steps.zone) if isinstance(each, date) else microseconds(each)
-        for each in bounds
+        zones.local_microseconds(bound, steps.zone)
+        if isinstance(bound, date)
+        else microseconds(bound)
+        for bound in bounds
     )
-    return [totals(twin_id, series, *each) for each in steps.whole_hours(from_us, to_us)]
+    return [totals(twin_id, series, *hour) for hour in steps.whole_hours(from_us, to_us)]
 
 
 def history(twin_id: str, after_version: int) -> twin_service_pb2.GetHistoryRequest:

@@ -84,7 +84,7 @@ async def following(
             rules = await reported(
                 session, twin_id, timeout_seconds, [pb.TwinMove(owner=new_owner)]
             )
-            return [each for each in rules if each.followed]
+            return [rule for rule in rules if rule.followed]
     return []
 
 
@@ -104,7 +104,7 @@ async def in_order_for_rules(
     ):
         with suppress_codes(Code.TWIN_NOT_FOUND):
             rules = await reported(session, twin_id, timeout_seconds)
-            if any(each.definition.HasField("second") for each in rules):
+            if any(rule.definition.HasField("second") for rule in rules):
                 return ordered
     return samples
 
@@ -130,9 +130,11 @@ async def proven(
     Raises:
         LedgerError: TWIN_NOT_FOUND.
     """
-    checked, values = names.twin_id(twin_id), dict[bytes, bytes | None]()
+    checked = names.twin_id(twin_id)
+    values = dict[bytes, bytes | None]()
     for _ in range(_ROUNDS_MAX):
-        state, rules = _ProvenState(values), None
+        state = _ProvenState(values)
+        rules = None
         with suppress_codes(Code.TWIN_NOT_FOUND):
             rules = twin_rules(state, load_twin(state, checked), (), with_progress=True)
         if not state.unproven:

@@ -67,7 +67,7 @@ async def fleet(
 
 async def without_policy(light: LightClient, twin_ids: Sequence[str]) -> set[str]:
     """Returns the twins without an own policy; none if that is not proven to this caller."""
-    keys = {policy_key(names.twin_id(each)): each for each in twin_ids}
+    keys = {policy_key(names.twin_id(twin_id)): twin_id for twin_id in twin_ids}
     values, _ = await state_unless_denied(light, [*keys], None) or ({}, 0)
     return {keys[key] for key, raw in values.items() if raw is None}
 
@@ -96,7 +96,9 @@ async def explanation(
     if raw is None:
         raise LedgerError(Code.IDENTITY_NOT_FOUND, name)
     record = identities.IdentityRecord.decode(name, raw).within(consortium)
-    decisions = (_decision(access, record, each, path) for each in permissions_under(protocol))
+    decisions = (
+        _decision(access, record, permission, path) for permission in permissions_under(protocol)
+    )
     return Explanation(tuple(decisions), height)
 
 
@@ -117,7 +119,8 @@ async def _access(
         raw_twin, raw_policy, consortium, raw_protocol = (values[key] for key in keys[:4])
         if raw_twin is None:
             raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
-        twin, now_us = TwinRecord.decode(checked, raw_twin), light.session.time.now_us
+        twin = TwinRecord.decode(checked, raw_twin)
+        now_us = light.session.time.now_us
         version = (
             FIRST_VERSION if raw_protocol is None else Protocol.decode(raw_protocol).at(height + 1)
         )
@@ -145,8 +148,8 @@ async def _for_model(
         key = compiled_key(model)
         values, _ = await light.state([key], timeout_seconds, min_height=height)
         compiled = decode_compiled(model, values[key] or b"")
-        return {name: each for name, each in rules.items() if compiled.is_a(name)}
-    return {name: each for name, each in rules.items() if name == model}
+        return {name: rule for name, rule in rules.items() if compiled.is_a(name)}
+    return {name: rule for name, rule in rules.items() if name == model}
 
 
 async def twin_version(

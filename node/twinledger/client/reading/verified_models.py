@@ -24,7 +24,7 @@ async def models(
     # The proof of an absence may disclose a key that is hidden from this caller.
     await check_denial(light, timeout_seconds)
     hint = await PlainReads(light.session).models(model_ids, timeout_seconds)
-    height = max((each.origin.height for each in hint.values()), default=0)
+    height = max((record.origin.height for record in hint.values()), default=0)
     return (await proven(light, [*hint], timeout_seconds, height))[0]
 
 
@@ -35,10 +35,14 @@ async def proven(
     hint_height: int = 0,
 ) -> tuple[dict[str, ModelRecord], int]:
     """Returns those of some models that are registered, and the lowest height of their proofs."""
-    records, heights = dict[str, ModelRecord](), list[int]()
+    records = dict[str, ModelRecord]()
+    heights = list[int]()
     for start in range(0, len(model_ids), _MODELS_PER_QUESTION):
-        keys = {each: model_key(each) for each in model_ids[start : start + _MODELS_PER_QUESTION]}
+        keys = {
+            model_id: model_key(model_id)
+            for model_id in model_ids[start : start + _MODELS_PER_QUESTION]
+        }
         values, height = await light.state(keys.values(), timeout_seconds, hint_height=hint_height)
-        records |= {each: ModelRecord.decode(raw) for each in keys if (raw := values[keys[each]])}
+        records |= {key: ModelRecord.decode(raw) for key in keys if (raw := values[keys[key]])}
         heights.append(height)
     return records, min(heights, default=hint_height)

@@ -130,7 +130,8 @@ class VerifiedReads:
         question = proofs.parts(dict.fromkeys(twin_ids, ()), at=height)
         claim = (await self._light.ask(question, at_head=False)).claim
         return {
-            each.id: each.version for each in proven_records.summaries_of(claim, height).values()
+            summary.id: summary.version
+            for summary in proven_records.summaries_of(claim, height).values()
         }
 
     async def height_at(self, time_us: int, later: int, timeout_seconds: float | None) -> int:
@@ -181,8 +182,8 @@ class VerifiedReads:
         )
         claim = last.claim
         if not isinstance(claim, TwinClaim):
-            parts = [each.claim.twins[0] for each in (*others, last)]
-            by_key = {each.leaf.key: each for part in parts for each in part.leaves}
+            parts = [verified_claim.claim.twins[0] for verified_claim in (*others, last)]
+            by_key = {leaf.leaf.key: leaf for part in parts for leaf in part.leaves}
             leaves = tuple([by_key[key] for key in sorted(by_key)])
             claim = replace(claim, twins=(replace(parts[0], leaves=leaves),))
         return proven_records.twin_of(claim, last.height if at is None else at)
@@ -208,7 +209,8 @@ class VerifiedReads:
         seconds: float,
     ) -> tuple[Iterable[TwinSummary], str]:
         page = await node.twins.ListTwins(request, timeout=seconds)
-        ids, next_id = [each.twin_id for each in page.twins], page.next_after_id
+        ids = [twin.twin_id for twin in page.twins]
+        next_id = page.next_after_id
         proven_records.check_ascending(request.after_id, ids, next_id)
         # The next page's start must be an existing twin too, or pages could go on forever.
         wanted = dict.fromkeys([*ids, next_id] if next_id else ids, ())
@@ -218,15 +220,15 @@ class VerifiedReads:
             *_, last_id = map(check_twin_id, wanted)
             last = proofs.parts({last_id: ()})
             if (await self._light.ask(last, seconds, hint_height=page.height)).claim.twins:
-                return [TwinSummary.from_message(it, page.height) for it in page.twins], next_id
+                return [TwinSummary.from_message(twin, page.height) for twin in page.twins], next_id
         answer = await self._light.ask(proofs.parts(wanted), seconds, hint_height=page.height)
         twins = proven_records.summaries_of(answer.claim, answer.height)
         if next_id and next_id not in twins:
             if answer.height >= page.height:
                 detail = f"the page ends at {next_id}, which is not a twin"
                 raise LedgerError(Code.ANSWER_UNPROVEN, detail)
-            next_id = _last_certified([each for each in ids if each in twins])
-        return [twins[each] for each in ids if each in twins], next_id
+            next_id = _last_certified([identifier for identifier in ids if identifier in twins])
+        return [twins[identifier] for identifier in ids if identifier in twins], next_id
 
     def history(self, request: twin_service_pb2.GetHistoryRequest) -> AsyncGenerator[TwinUpdate]:
         """Yields a twin's updates, up to its proven version at the time of the call."""
@@ -249,7 +251,7 @@ class VerifiedReads:
         answer = await self._light.ask(
             proofs.state([key.encode() for key in keys]), timeout_seconds
         )
-        periods = of_periods(keys, {each.key: each.value for each in answer.claim.values}.get)
+        periods = of_periods(keys, {value.key: value.value for value in answer.claim.values}.get)
         if not any(each.count for each in periods):  # a twin that does not exist has none either
             await verified_access.twin_version(self._light, keys[0].twin_id, timeout_seconds)
         return periods
@@ -467,7 +469,8 @@ class VerifiedReads:
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[Iterable[IdentityRecord], str]:
             page = await node.consortium.ListIdentities(request, timeout=seconds)
-            names, next_name = [each.identity for each in page.identities], page.next_after_identity
+            names = [identity.identity for identity in page.identities]
+            next_name = page.next_after_identity
             proven_records.check_ascending(request.after_identity, names, next_name)
             if next_name and next_name not in names:
                 # With invented names, pages could go on forever.
@@ -476,14 +479,16 @@ class VerifiedReads:
                 )
             proven = await self._identities(names, page.height, seconds)
             if next_name:
-                next_name = _last_certified([each.identity for each in proven])
+                next_name = _last_certified(
+                    [identity_record.identity for identity_record in proven]
+                )
             return proven, next_name
 
         while True:
             records, request.after_identity = await self._session.read(attempt)
-            for each in records:
-                if not request.member or each.identity.startswith(f"{request.member}/"):
-                    yield each
+            for record in records:
+                if not request.member or record.identity.startswith(f"{request.member}/"):
+                    yield record
             if not request.after_identity:
                 return
 
@@ -530,7 +535,7 @@ class VerifiedReads:
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[Iterable[ModelRecord], str]:
             page = await node.consortium.ListModels(request, timeout=seconds)
-            ids = [each.model.id for each in page.records]
+            ids = [model_record.model.id for model_record in page.records]
             proven_records.check_ascending(request.after_id, ids, page.next_after_id)
             proven, height = await verified_models.proven(self._light, ids, seconds, page.height)
             if len(proven) < len(ids) and height >= page.height:
@@ -539,9 +544,9 @@ class VerifiedReads:
 
         while True:
             records, request.after_id = await self._session.read(attempt)
-            for each in records:
-                if each.model.id.startswith(request.prefix):
-                    yield each
+            for record in records:
+                if record.model.id.startswith(request.prefix):
+                    yield record
             if not request.after_id:
                 return
 

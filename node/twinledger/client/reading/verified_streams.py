@@ -38,7 +38,10 @@ async def blocks(
     light: LightClient, from_height: int, to_height: int | None
 ) -> AsyncGenerator[Block]:
     """Yields blocks in order, each proven under a head that covers it."""
-    due, parent, size, certified = from_height, b"", 0, -1
+    due = from_height
+    parent = b""
+    size = 0
+    certified = -1
     run: list[block_pb2.Block] = []
 
     def open_stream(node: RemoteNode) -> streams.BlockStream:
@@ -48,7 +51,8 @@ async def blocks(
 
     async def checked(response: pb.StreamBlocksResponse) -> Sequence[block_pb2.Block]:
         nonlocal due, parent, size, certified
-        message, height = response.block, due + len(run)
+        message = response.block
+        height = due + len(run)
         streams.require_height(message, height)
         _require_linked(message, header_hash(run[-1].header) if run else parent)
         run.append(message)
@@ -65,8 +69,8 @@ async def blocks(
     if to_height is not None and from_height > to_height:
         return
     async for proven in streams.resuming(light.session, open_stream, checked):
-        for each in proven:
-            yield Block.from_message(each, proven=True)
+        for block in proven:
+            yield Block.from_message(block, proven=True)
         if to_height is not None and due > to_height:
             return
 
@@ -99,7 +103,7 @@ async def history(
 
     async def attempt(node: RemoteNode, seconds: float) -> list[twin_service_pb2.TwinUpdate]:
         page = (await node.twins.GetHistory(request, timeout=seconds)).updates
-        reported = [each for each in page if each.version <= version]
+        reported = [twin_update for twin_update in page if twin_update.version <= version]
         question = proofs.updates(
             request.twin_id,
             after_version=request.after_version,
@@ -113,9 +117,9 @@ async def history(
         return updates
 
     while request.after_version < version:
-        for each in await light.session.read(attempt):
-            yield TwinUpdate.from_message(each)
-            request.after_version = each.version
+        for update in await light.session.read(attempt):
+            yield TwinUpdate.from_message(update)
+            request.after_version = update.version
 
 
 def _contiguous(
@@ -125,13 +129,13 @@ def _contiguous(
 ) -> list[twin_service_pb2.TwinUpdate]:
     """Returns the leading updates that the page of proofs covers, each proven or withheld."""
     updates = list[twin_service_pb2.TwinUpdate]()
-    for version, each in enumerate(reported, request.after_version + 1):
-        if (each.twin_id, each.version) != (request.twin_id, version):
+    for version, update in enumerate(reported, request.after_version + 1):
+        if (update.twin_id, update.version) != (request.twin_id, version):
             raise _unproven(f"update {version} of {request.twin_id} is missing")
-        if not each.withheld and each.origin.transaction_id not in proven and updates:
+        if not update.withheld and update.origin.transaction_id not in proven and updates:
             # The proofs ended early, or this update is hidden: the next page starts with it.
             break
-        updates.append(proven_update(each, proven))
+        updates.append(proven_update(update, proven))
     return updates
 
 
@@ -154,10 +158,12 @@ async def watch(
             certified = streams.after_block(light.certified_height)
             return (), max(previous, min(cursor, certified))
         height = _height_of(updates, previous)
-        for each in updates:
-            is_watched = each.twin_id in twin_ids or each.twin_id.startswith(prefix or "\0")
-            if not (is_watched or not (twin_ids or prefix) if each.twin_id else segments):
-                raise _unproven(f"it includes {each.twin_id}, which is not watched")
+        for twin_update in updates:
+            is_watched = twin_update.twin_id in twin_ids or twin_update.twin_id.startswith(
+                prefix or "\0"
+            )
+            if not (is_watched or not (twin_ids or prefix) if twin_update.twin_id else segments):
+                raise _unproven(f"it includes {twin_update.twin_id}, which is not watched")
         indexes = {each.origin.cursor.index for each in updates}
         question = proofs.block_transactions(height, indexes)
         answer = await light.ask(question, min_height=height, at_head=False)
@@ -173,7 +179,7 @@ async def watch(
 
 def _height_of(updates: Updates, previous: Cursor) -> int:
     """Returns the one block of a message's updates; raises if they are out of order."""
-    cursors = [Cursor.from_message(each.origin.cursor) for each in updates]
+    cursors = [Cursor.from_message(update.origin.cursor) for update in updates]
     heights = {cursor.height for cursor in cursors}
     if len(heights) != 1 or cursors != sorted(cursors) or cursors[0] <= previous:
         raise _unproven("the updates are not in order")

@@ -51,11 +51,11 @@ class TwinPolicy:
         """Converts the protobuf message."""
         return cls(
             message.owner,
-            tuple(read_rule(each, WIDEST_LIMITS) for each in message.rules),
-            tuple(read_sign_off(each, WIDEST_LIMITS) for each in message.sign_offs),
+            tuple(read_rule(rule, WIDEST_LIMITS) for rule in message.rules),
+            tuple(read_sign_off(sign_off, WIDEST_LIMITS) for sign_off in message.sign_offs),
             message.partial,
             message.height,
-            tuple(fleet_rule_of(each.model, each.rule) for each in message.fleet_rules),
+            tuple(fleet_rule_of(rule.model, rule.rule) for rule in message.fleet_rules),
             message.custodian or None,
         )
 
@@ -94,7 +94,7 @@ class AccessDecision:
             message.allowed,
             Ground[ground],
             fleet_rule_of(message.fleet_model, message.rule) if message.fleet_model else rule,
-            tuple(read_sign_off(each, WIDEST_LIMITS) for each in message.sign_offs),
+            tuple(read_sign_off(sign_off, WIDEST_LIMITS) for sign_off in message.sign_offs),
         )
 
 
@@ -113,5 +113,5 @@ class Explanation:
     @classmethod
     def from_message(cls, message: twin_service_pb2.ExplainAccessResponse) -> "Explanation":
         """Converts the protobuf message."""
-        decisions = tuple(AccessDecision.from_message(each) for each in message.decisions)
+        decisions = tuple(AccessDecision.from_message(decision) for decision in message.decisions)
         return cls(decisions, message.height)

@@ -119,7 +119,7 @@ class ApprovalPreview:
     @property
     def alarm_height(self) -> int:
         """The block of the newest open alarm in `conditions`, or 0: the `seen` of `approve`."""
-        return max((each.alarm_height for each in self.conditions), default=0)
+        return max((condition.alarm_height for condition in self.conditions), default=0)
 
     @property
     def caveats(self) -> list[str]:
@@ -141,8 +141,14 @@ class ApprovalPreview:
         return cls(
             from_node(message.outdated, DETAIL_LENGTH_MAX) or None,
             Simulation.from_message(message.simulation) if message.HasField("simulation") else None,
-            tuple(BindingChange(it.twin_id, it.rule, it.ends) for it in message.binding_changes),
-            tuple(TwinCondition.from_message(it, message.height) for it in message.conditions),
+            tuple(
+                BindingChange(change.twin_id, change.rule, change.ends)
+                for change in message.binding_changes
+            ),
+            tuple(
+                TwinCondition.from_message(condition, message.height)
+                for condition in message.conditions
+            ),
         )
 
 

@@ -63,11 +63,11 @@ class Block:
         events = self.receipts[index].events
         if not any(event.kind is EventKind.RULE_FAILED for event in events):
             return firings(events)
-        return firings(events, [each for each in self.refusals if each.index == index])
+        return firings(events, [refusal for refusal in self.refusals if refusal.index == index])
 
     def approvals(self, index: int) -> tuple[ApprovalRun, ...]:
         """Returns the approvals that a transaction executed or tried to, with the node's codes."""
-        own = [each for each in self.refusals if each.index == index]
+        own = [refusal for refusal in self.refusals if refusal.index == index]
         return approval_runs(self.receipts[index].events, own)
 
     @classmethod
@@ -93,18 +93,19 @@ def refusals_of(message: block_pb2.Block, receipts: Sequence[Receipt]) -> tuple[
     """Returns the node's refusals, ignoring any for which the receipts show no failure."""
     return tuple(
         Refusal(
-            each.index,
-            each.code,
-            optional(each, "failed_operation"),
+            refusal.index,
+            refusal.code,
+            optional(refusal, "failed_operation"),
         )
-        for each in message.refusals
-        if each.index < len(receipts) and _failed(receipts[each.index], each.failed_operation)
+        for refusal in message.refusals
+        if refusal.index < len(receipts)
+        and _failed(receipts[refusal.index], refusal.failed_operation)
     )
 
 
 def _failed(receipt: Receipt, position: int) -> bool:
     events = receipt.events[position : position + 1]
-    return not receipt.committed or any(each.kind in FAILURE_KINDS for each in events)
+    return not receipt.committed or any(event.kind in FAILURE_KINDS for event in events)
 
 
 def _kind_of(message: block_pb2.Block) -> str:

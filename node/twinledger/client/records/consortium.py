@@ -113,10 +113,10 @@ class ConsortiumState:
         if isinstance(planned.change, ChangeProtocol):
             protocol = protocol.changed(planned.change, self.height + 1)
         return [
-            each
-            for each in proposals
-            if self.status_of(each, now_us) == Status.OPEN
-            and not each.stands_on(planned.after, protocol)
+            proposal
+            for proposal in proposals
+            if self.status_of(proposal, now_us) == Status.OPEN
+            and not proposal.stands_on(planned.after, protocol)
         ]
 
 

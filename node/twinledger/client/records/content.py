@@ -64,7 +64,8 @@ class OpenedContent:
 
     def to_json(self) -> Any:
         """Returns its JSON form, without the header."""
-        value, error = value_to_json(self.value), _error_to_json(self.error)
+        value = value_to_json(self.value)
+        error = _error_to_json(self.error)
         return record_to_json(self, without=["header"], path=self.path, value=value, error=error)
 
 
@@ -163,7 +164,7 @@ class ContentStatus:
     @property
     def settled(self) -> bool:
         """Whether every holder is settled."""
-        return all(each.settled for each in self.holders)
+        return all(holder.settled for holder in self.holders)
 
     def to_json(self) -> Any:
         """Returns its JSON form."""
@@ -210,7 +211,7 @@ class SeriesStatus:
     @property
     def settled(self) -> bool:
         """Whether every holder is settled."""
-        return all(each.settled for each in self.holders)
+        return all(holder.settled for holder in self.holders)
 
     def to_json(self) -> Any:
         """Returns its JSON form."""

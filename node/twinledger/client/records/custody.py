@@ -83,7 +83,8 @@ class TwinCondition:
     @property
     def alarm_sentences(self) -> list[str]:
         """What is known of its open alarms, for a person; empty if it has none."""
-        twin, sentences = phrases.name(self.twin_id), []
+        twin = phrases.name(self.twin_id)
+        sentences = []
         for alarm in self.alarms:
             text = f"{twin} has the open alarm {phrases.name(alarm.name)}"
             text += f", dated {phrases.moment(alarm.first_us)}"
@@ -141,5 +142,6 @@ def limit_sentences(conditions: Sequence[TwinCondition]) -> Iterator[str]:
 
 
 def _twins(conditions: Sequence[TwinCondition]) -> str:
-    first, others = phrases.name(conditions[0].twin_id), len(conditions) - 1
+    first = phrases.name(conditions[0].twin_id)
+    others = len(conditions) - 1
     return phrases.listing([first, phrases.plural(others, "other twin")]) if others else first

@@ -49,7 +49,8 @@ class Difference:
 
     def to_json(self) -> Any:
         """Returns its JSON form, in which the values keep their types."""
-        before, after = value_to_json(self.before), value_to_json(self.after)
+        before = value_to_json(self.before)
+        after = value_to_json(self.after)
         return record_to_json(self, before=before, after=after)
 
 
@@ -76,7 +77,8 @@ def differences(before: Twin | None, after: Twin | None) -> tuple[Difference, ..
     None stands for a twin that does not exist. Values differ if their types do, as 5 and 5.0.
     Versions and origins are not compared, so a value that was written again is no difference.
     """
-    old, new = _parts(before), _parts(after)
+    old = _parts(before)
+    new = _parts(after)
     return tuple(
         Difference(key, _kind(key in old, key in new), old.get(key), new.get(key))
         for key in sorted(old | new, key=lambda key: ("/" in key, key))
@@ -107,7 +109,8 @@ def _keys_and_values(twin: Twin) -> Iterator[tuple[str, PropertyValue]]:
     for link in twin.relationships:
         yield f"relationship/{link.name}/{link.target_id}", dict(link.properties) or True
     for series in twin.series:
-        key, time = series_leaf_key(series.name), Timestamp(series.latest_us)
+        key = series_leaf_key(series.name)
+        time = Timestamp(series.latest_us)
         yield key, {"count": series.count, "time": time, "value": series.value}
     for request in twin.commands:
         content = {"value": request.value}
@@ -120,12 +123,16 @@ def _keys_and_values(twin: Twin) -> Iterator[tuple[str, PropertyValue]]:
         present: PropertyValue = {"commitment": record.commitment, "readers": [*record.readers]}
         erased: PropertyValue = {"erased_through": record.erased_through}
         yield content_leaf_key(record.path), erased if record.erased else present
-    for it in twin.private_latest:
-        sample: dict[str, PropertyValue] = {"unknown": it.error.code.value} if it.error else {}
-        sample |= {} if it.time_us is None else {"time": Timestamp(it.time_us)}
-        yield series_leaf_key(it.name), {"private": True, **sample}
+    for latest_sample in twin.private_latest:
+        sample: dict[str, PropertyValue] = (
+            {"unknown": latest_sample.error.code.value} if latest_sample.error else {}
+        )
+        sample |= (
+            {} if latest_sample.time_us is None else {"time": Timestamp(latest_sample.time_us)}
+        )
+        yield series_leaf_key(latest_sample.name), {"private": True, **sample}
     for private in twin.private_series:
-        yield private_leaf_key(private.name), [_period(each) for each in private.bindings]
+        yield private_leaf_key(private.name), [_period(binding) for binding in private.bindings]
 
 
 def _period(it: SeriesBinding) -> PropertyValue:

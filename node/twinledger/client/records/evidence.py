@@ -65,7 +65,8 @@ def check_for_chain(content: bytes, chain_id: bytes) -> Evidence:
         evidence = decode_evidence(content)
     except LedgerError as error:
         raise LedgerError(Code.EVIDENCE_INVALID, error.detail) from None
-    origin, chain = evidence.origin, origin_of(chain_id)
+    origin = evidence.origin
+    chain = origin_of(chain_id)
     if origin != chain and not origin.startswith(f"{chain}/epoch-"):
         raise LedgerError(Code.EVIDENCE_INVALID, "it is about another ledger")
     return check_evidence(content, evidence.public_key, origin)

@@ -48,7 +48,7 @@ def _row(record: Any) -> dict[str, Any]:
     if not is_dataclass(record):
         detail = f"to_frame takes records such as twins, not {type(record).__name__}"
         raise LedgerError(Code.BAD_REQUEST, detail)
-    return {each.name: getattr(record, each.name) for each in fields(record)}
+    return {field.name: getattr(record, field.name) for field in fields(record)}
 
 
 def _twin_row(twin: TwinSummary) -> dict[str, Any]:

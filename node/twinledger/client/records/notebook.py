@@ -52,9 +52,9 @@ class Panel:
         rows, more = self._first_rows()
         lines = [f"<p {_LEFT}>{_html(self.title, _TITLE_LENGTH_MAX)}</p>"]
         if rows:
-            head = "".join(f"<th {_CELL}>{escape(each)}</th>" for each in self.columns)
+            head = "".join(f"<th {_CELL}>{escape(column)}</th>" for column in self.columns)
             cells = ("".join(f"<td {_CELL}>{_html(it)}</td>" for it in row) for row in rows)
-            body = "".join(f"<tr>{each}</tr>" for each in cells)
+            body = "".join(f"<tr>{cell}</tr>" for cell in cells)
             lines.append(f"<table><thead><tr>{head}</tr></thead><tbody>{body}</tbody></table>")
         if more:
             lines.append(f"<p {_LEFT}>and {more:,} more</p>")
@@ -189,10 +189,10 @@ def _update_rows(update: TwinUpdate) -> Iterator[Row]:
 
 def _diff_panel(diff: TwinDiff) -> Panel:
     def rows() -> Iterator[Row]:
-        for each in diff.differences:
-            before = "" if each.kind is DifferenceKind.ADDED else _value(each.before)
-            after = "" if each.kind is DifferenceKind.REMOVED else _value(each.after)
-            yield _key(each.key), each.kind, before, after
+        for difference in diff.differences:
+            before = "" if difference.kind is DifferenceKind.ADDED else _value(difference.before)
+            after = "" if difference.kind is DifferenceKind.REMOVED else _value(difference.after)
+            yield _key(difference.key), difference.kind, before, after
 
     count = len(diff.differences)
     title = f"{plural(count, 'difference')} of {twin_name(diff.twin_id)}"
@@ -202,8 +202,8 @@ def _diff_panel(diff: TwinDiff) -> Panel:
 def _trace_panel(trace: Trace) -> Panel:
     title = f"Trace of {plural(len(trace.twins), 'twin')}{', truncated' if trace.truncated else ''}"
     rows = (
-        (each.name, f"at depth {each.depth}{', retired' if each.retired else ''}", each.model)
-        for each in trace.twins
+        (twin.name, f"at depth {twin.depth}{', retired' if twin.retired else ''}", twin.model)
+        for twin in trace.twins
     )
     return Panel(title, ("twin", "distance", "model"), rows, len(trace.twins))
 
@@ -233,4 +233,6 @@ def _totals_panel(totals: Totals) -> Panel:
     names = ["count", *(("min", "max", "mean", "sum") if totals.numbers else ())]
     names += ["corrections"] if totals.corrections else []
     title = f"Totals from {_time(totals.from_us)} to {_time(totals.to_us)}"
-    return Panel(title, ("total", "value"), [(it, _value(getattr(totals, it))) for it in names])
+    return Panel(
+        title, ("total", "value"), [(name, _value(getattr(totals, name))) for name in names]
+    )

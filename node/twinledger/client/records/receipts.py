@@ -157,7 +157,8 @@ class TransactionReceipt:
         }
         causes_by_twin = Counter(subject for _, subject in causes)
         failed = {(firing.rule, firing.twin_id) for firing in self.firings if firing.failed}
-        notices, seen = list[Firing](), Counter[tuple[str, str]]()
+        notices = list[Firing]()
+        seen = Counter[tuple[str, str]]()
         for firing in reversed(self.firings):  # notices are the last of their rule and twin
             key = firing.rule, firing.twin_id
             seen[key] += 1
@@ -212,7 +213,7 @@ class TransactionReceipt:
 
 def approval_runs(events: Sequence[Event], refusals: Iterable[Refusal]) -> tuple[ApprovalRun, ...]:
     """Returns the approvals among a receipt's events, with reasons from its refusals."""
-    reasons = {each.failed_operation: (each.code, each.detail) for each in refusals}
+    reasons = {refusal.failed_operation: (refusal.code, refusal.detail) for refusal in refusals}
     runs = []
     for position, event in enumerate(events):
         if event.kind in _APPROVAL_KINDS:

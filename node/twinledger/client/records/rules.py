@@ -217,10 +217,8 @@ class RuleFirings:
         actions = f": it {phrases.listing(self.actions)}" if self.actions else ""
         text = f"The rule {self.rule} {times if self.count else 'may fire'}{actions}."
         if self.left_out:
-            verb, times = (
-                "left" if is_done else "would leave",
-                phrases.plural(self.left_out, "time"),
-            )
+            verb = "left" if is_done else "would leave"
+            times = phrases.plural(self.left_out, "time")
             text += f" It {verb} out commands or desired values {times}, as the samples are old."
         return printable(text)
 
@@ -254,4 +252,4 @@ def versions_of(name: str, state: Mapping[bytes, bytes], wanted: int) -> Iterato
 
 def member_names(state: Mapping[bytes, bytes]) -> list[str]:
     """Returns the members in the consortium's record, or raises DATA_DAMAGED."""
-    return [each.name for each in Consortium.decode(state.get(CONSORTIUM_KEY, b"")).members]
+    return [member.name for member in Consortium.decode(state.get(CONSORTIUM_KEY, b"")).members]

@@ -92,13 +92,15 @@ def _shared_origin(raw: bytes) -> Origin:
 
 
 def _relationship(message: twin_service_pb2.Relationship) -> Relationship:
-    name, target_id = RelationshipName(message.name), TwinId(message.target_id)
+    name = RelationshipName(message.name)
+    target_id = TwinId(message.target_id)
     properties: Any = from_message(message.properties) if message.HasField("properties") else {}
     return Relationship(name, target_id, origin_from_message(message.origin), properties)
 
 
 def _series(message: twin_service_pb2.Series) -> Series:
-    value, origin = from_message(message.value), origin_from_message(message.origin)
+    value = from_message(message.value)
+    origin = origin_from_message(message.origin)
     return Series(
         message.name, message.count, message.earliest_us, message.latest_us, value, origin
     )
@@ -126,12 +128,12 @@ def sample_changes(message: telemetry_pb2.CorrectSamples) -> tuple[SampleChange,
     """Returns the changes of a correction."""
     return tuple(
         SampleChange(
-            each.time_us,
-            from_message(each.old_value),
-            None if each.withdraw else from_message(each.new_value),
-            each.withdraw,
+            change.time_us,
+            from_message(change.old_value),
+            None if change.withdraw else from_message(change.new_value),
+            change.withdraw,
         )
-        for each in message.changes
+        for change in message.changes
     )
 
 
@@ -162,7 +164,8 @@ def content_from_message(twin_id: str, message: twin_service_pb2.ContentRecord) 
         readers=tuple(message.readers),
         provider=MemberName(message.provider),
         holders=tuple(
-            Holder(MemberName(each.member), each.since, each.asked) for each in message.holders
+            Holder(MemberName(holder.member), holder.since, holder.asked)
+            for holder in message.holders
         ),
         erased_through=message.erased_through,
         erasure=origin_from_message(message.erasure) if message.HasField("erasure") else None,
@@ -171,14 +174,15 @@ def content_from_message(twin_id: str, message: twin_service_pb2.ContentRecord) 
 
 def private_series_from_message(message: twin_service_pb2.PrivateSeriesRecord) -> PrivateSeries:
     """Converts the protobuf message of a private series' record."""
-    bindings, origin = tuple(map(_binding, message.bindings)), origin_from_message(message.origin)
+    bindings = tuple(map(_binding, message.bindings))
+    origin = origin_from_message(message.origin)
     return PrivateSeries(message.name, message.number, bindings, origin)
 
 
 def _binding(message: twin_service_pb2.PrivateSeriesRecord.Binding) -> SeriesBinding:
     fields: dict[str, Any] = {name: getattr(message, name) for name in SeriesBinding.__match_args__}
     fields["readers"], fields["named"] = tuple(message.readers), tuple(message.named)
-    fields["removed"] = tuple((each.reader, each.height) for each in message.removed)
+    fields["removed"] = tuple((removal.reader, removal.height) for removal in message.removed)
     return SeriesBinding(**fields)
 
 
@@ -243,8 +247,8 @@ class TwinSummary:
             properties=tuple(properties),
             relationships=tuple(relationships),
             series=tuple(series),
-            commands=tuple(sorted(commands, key=lambda each: each.number)),
-            contents=tuple(sorted(contents, key=lambda each: each.path)),
+            commands=tuple(sorted(commands, key=lambda command: command.number)),
+            contents=tuple(sorted(contents, key=lambda content: content.path)),
             partial=partial,
             private_series=tuple(sorted(private_series, key=lambda each: each.name)),
         )
@@ -318,9 +322,13 @@ class Twin(TwinSummary):
     @property
     def latest(self) -> dict[str, PropertyValue]:
         """The latest value of each series, by name; of a private one only if it could be read."""
-        private = {each.name for each in self.private_series}
-        values = {it.name: it.value for it in self.series if it.name not in private}
-        values |= {it.name: it.value for it in self.private_latest if it.time_us is not None}
+        private = {series.name for series in self.private_series}
+        values = {series.name: series.value for series in self.series if series.name not in private}
+        values |= {
+            sample.name: sample.value
+            for sample in self.private_latest
+            if sample.time_us is not None
+        }
         return _by_path(values)
 
     @property
@@ -337,10 +345,10 @@ class Twin(TwinSummary):
         """Returns its JSON form, which also has the values by path."""
         reported = {path: value_to_json(value) for path, value in self.reported.items()}
         desired = {path: value_to_json(value) for path, value in self.desired.items()}
-        private = [each.name for each in self.private_series]
+        private = [series.name for series in self.private_series]
         names = names_entry(
-            [*reported, *desired, *(each.name for each in self.series), *private],
-            [(each.name, each.target_id) for each in self.relationships],
+            [*reported, *desired, *(series.name for series in self.series), *private],
+            [(relationship.name, relationship.target_id) for relationship in self.relationships],
         )
         own = name_entry(self.id)
         content = record_to_json(self, reported=reported, desired=desired, **own, **names)
@@ -352,10 +360,10 @@ class Twin(TwinSummary):
         values: dict[str, PropertyValue] = {
             each.path: each.value for each in self.properties if each.section is section
         }
-        for each in self.opened:
-            top, _, path = each.path.partition("/")
-            if each.has_value and top == section:
-                values[path] = each.value
+        for content in self.opened:
+            top, _, path = content.path.partition("/")
+            if content.has_value and top == section:
+                values[path] = content.value
         return _by_path(values)
 
     @classmethod
@@ -365,8 +373,8 @@ class Twin(TwinSummary):
             map(_property, message.properties),
             map(_relationship, message.relationships),
             map(_series, message.series),
-            (_command(message.twin_id, each) for each in message.commands),
-            (content_from_message(message.twin_id, each) for each in message.contents),
+            (_command(message.twin_id, command) for command in message.commands),
+            (content_from_message(message.twin_id, content) for content in message.contents),
             map(private_series_from_message, message.private_series),
             partial=message.partial,
         )
@@ -439,8 +447,8 @@ class TwinUpdate:
     def __repr__(self) -> str:
         """Leaves a private operation out, so that logging an update discloses nothing."""
         hidden = ("_gaps", "operation" if self.is_private else "")
-        names = (each for each in self.__match_args__ if each not in hidden)
-        return f"TwinUpdate({', '.join(f'{each}={getattr(self, each)!r}' for each in names)})"
+        names = (argument for argument in self.__match_args__ if argument not in hidden)
+        return f"TwinUpdate({', '.join(f'{name}={getattr(self, name)!r}' for name in names)})"
 
     @property
     def is_private(self) -> bool:
@@ -492,10 +500,8 @@ class TwinUpdate:
     @property
     def corrected(self) -> dict[str, tuple[SampleChange, ...]]:
         """The samples that a correction changed, by series; else empty. Raises likewise."""
-        message, is_correction = (
-            self.operation.correct_samples,
-            self._readable_kind() == "correct_samples",
-        )
+        message = self.operation.correct_samples
+        is_correction = self._readable_kind() == "correct_samples"
         return _by_path({message.series: sample_changes(message)}) if is_correction else {}
 
     @property
@@ -550,7 +556,7 @@ def updates_of_block(
     for position, message in enumerate(messages):
         cursor = Cursor.from_message(message.origin.cursor)
         following = messages[position + 1 : position + 2]
-        if not any(Cursor.from_message(each.origin.cursor) == cursor for each in following):
+        if not any(Cursor.from_message(update.origin.cursor) == cursor for update in following):
             resume_at = cursor
         updates.append(TwinUpdate.from_message(message, resume_at=resume_at))
     return updates
@@ -613,8 +619,10 @@ class Trace:
         return cls(
             tuple(TracedTwin(t.twin_id, t.model, t.depth, t.retired) for t in message.twins),
             tuple(
-                TracedRelationship(each.source_id, each.name, each.target_id)
-                for each in message.relationships
+                TracedRelationship(
+                    relationship.source_id, relationship.name, relationship.target_id
+                )
+                for relationship in message.relationships
             ),
             message.truncated,
             message.height,

@@ -97,9 +97,12 @@ def further_models(
 
     The arguments are those of `check_rule`, and the `outline` of its text.
     """
-    model_id, wanted = definition.model or twin_model, list[str]()
-    names = {relationship_of(each.read) for each in reads_of(definition)}
-    names |= {it.set.relationship or it.send.relationship for it in definition.when.actions}
+    model_id = definition.model or twin_model
+    wanted = list[str]()
+    names = {relationship_of(expression.read) for expression in reads_of(definition)}
+    names |= {
+        action.set.relationship or action.send.relationship for action in definition.when.actions
+    }
     if model_id in models and names - {""}:
         wanted += map(TwinModel(model_id, models).target_id, names)
     if definition.second.subtypes:
@@ -144,7 +147,7 @@ def check_rule(
         InvalidRule: for an error of syntax or form, as `parse_rule` does.
     """
     has_before = partial(_has_before, models, twin_model, (*series, *properties))
-    parents = {key: it.extends for key, it in models.items()} if parents is None else parents
+    parents = {key: model.extends for key, model in models.items()} if parents is None else parents
     model_names = model_names or ModelNames(parents)
     definition, positions = parse_with_positions(text, default_edition, has_before, model_names)
     report = Report(text, positions)
@@ -179,11 +182,14 @@ def _has_before(
     """Returns whether a rule's twins have a property or series that is named `before`."""
     if (model_id := scope.model or twin_model) in models:
         return TwinModel(model_id, models).has("before")
-    return any(each.partition("/")[0] == "before" for each in names)
+    return any(name.partition("/")[0] == "before" for name in names)
 
 
 def _later_versions(model_id: str, models: Mapping[str, Model]) -> dict[str, TwinModel]:
-    return {it: TwinModel(it, models) for it in later_versions(model_id, models)[:_VERSIONS_MAX]}
+    return {
+        version: TwinModel(version, models)
+        for version in later_versions(model_id, models)[:_VERSIONS_MAX]
+    }
 
 
 def _edition_notes(definition: RuleDefinition, positions: Positions) -> tuple[str, ...]:
@@ -272,7 +278,8 @@ class _Checker:
         result = self.inference.value(send.value) if send.HasField("value") else None
         if model is not None:
             with reporting(action):
-                schema, name = model.request_schema(send.name), print_path(send.name)
+                schema = model.request_schema(send.name)
+                name = print_path(send.name)
                 if schema is not None and result is not None:
                     self.inference.store(send.value, result, schema)
                 elif result is not None:

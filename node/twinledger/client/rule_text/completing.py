@@ -50,7 +50,8 @@ def resolve_bare_names(
             is_series = target is not None and _is_within(path, target.series())
             is_property = target is not None and target.has(path.partition("/")[0])
         elif model is not None:
-            is_series, is_property = _is_within(path, model.series()), True
+            is_series = _is_within(path, model.series())
+            is_property = True
         else:
             is_series = _is_within(path, series)
             is_property = any(overlap(path, each) for each in properties)
@@ -61,11 +62,11 @@ def resolve_bare_names(
     for read in unresolved.values():
         report.error(read, _unresolved(read, is_second=definition.HasField("second")))
     if positions.silent:
-        definition.when.silent[:] = sorted({each.read for each in positions.silent})
+        definition.when.silent[:] = sorted({expression.read for expression in positions.silent})
 
 
 def _is_within(path: str, series: Collection[str]) -> bool:
-    return any(f"{path}/".startswith(f"{each}/") for each in series)
+    return any(f"{path}/".startswith(f"{name}/") for name in series)
 
 
 def _as_series(read: str) -> str:
@@ -79,7 +80,8 @@ def _unresolved(read: Expression, *, is_second: bool) -> str:
         fault = f"no model says what {name} of the related twin is"
     else:
         fault = f"no model says what {name} is, and no twin is known to have it"
-    series, reported = print_read(_as_series(read.read)), print_read(read.read)
+    series = print_read(_as_series(read.read))
+    reported = print_read(read.read)
     advice = f"write {series} for a series, or {reported} for a property"
     if read.read.startswith(BEFORE):
         advice += f"; for a part of the property before, write reported.before.{name}"
@@ -102,7 +104,7 @@ def protect_by_default(
     words = [each for each in _PROTECTED_BY_DEFAULT if rule.protectable(each)]
     if beyond := _on_related_twins(definition):
         fault = f"its parties cannot protect its {' and '.join(beyond)} on a related twin"
-        line = print_protected([each for each in words if each not in beyond])
+        line = print_protected([word for word in words if word not in beyond])
         report.error(positions.first_party, f'{fault}; to do without that, write "protects {line}"')
         return ()
     definition.second.protects[:] = sorted(words)
@@ -115,7 +117,9 @@ def protect_by_default(
 def _on_related_twins(definition: RuleDefinition) -> list[str]:
     """Returns the words that the ledger refuses for a rule, as they reach beyond its own twin."""
     words = []
-    related_reads = [each.read for each in reads_of(definition) if relationship_of(each.read)]
+    related_reads = [
+        expression.read for expression in reads_of(definition) if relationship_of(expression.read)
+    ]
     if any(own_path(each).startswith(_SERIES) for each in related_reads):
         words.append(READINGS)
     if any(action.set.relationship for action in definition.when.actions):

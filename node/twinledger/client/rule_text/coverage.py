@@ -30,9 +30,9 @@ def left_out(
     if not definition.model.startswith(CHECKED_PREFIX) or definition.second.subtypes:
         return []
     covered = {definition.model}
-    for each in others:
-        if same_effect(definition, each):
-            covered |= family(each.model, parents) if each.second.subtypes else {each.model}
+    for other in others:
+        if same_effect(definition, other):
+            covered |= family(other.model, parents) if other.second.subtypes else {other.model}
     return sorted(family(definition.model, parents) - covered)
 
 
@@ -55,9 +55,9 @@ def neighbours(
 
     own = models_of(definition) if definition.model else {twin_model}
     return [
-        each
-        for each in others
-        if (each.twin_id == definition.twin_id if each.twin_id else own & models_of(each))
+        other
+        for other in others
+        if (other.twin_id == definition.twin_id if other.twin_id else own & models_of(other))
     ]
 
 

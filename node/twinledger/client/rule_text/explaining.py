@@ -69,7 +69,9 @@ def _behaviour(definition: RuleDefinition) -> Iterator[str]:
         if when.dead_time_us:
             yield f"It then does not fire for the same twin for {_duration(when.dead_time_us)}."
         yield from (f"It {words.action(action)}." for action in when.actions)
-        fans_out = any(each.set.each or each.send.each for each in when.actions)
+        fans_out = any(
+            rule_action.set.each or rule_action.send.each for rule_action in when.actions
+        )
         if fans_out:
             yield (
                 "Each of those twins succeeds or fails by itself. If they are many, that"
@@ -88,11 +90,14 @@ def _behaviour(definition: RuleDefinition) -> Iterator[str]:
 
 def _is_timed(when: When) -> bool:
     nodes = nodes_of(when.condition)
-    return when.duration_us > 0 or any(it.call == "now" or relationship_of(it.read) for it in nodes)
+    return when.duration_us > 0 or any(
+        node.call == "now" or relationship_of(node.read) for node in nodes
+    )
 
 
 def _firing(when: When, words: _Words, is_second: bool) -> Iterator[str]:
-    condition, duration = words.condition(when.condition), _duration(when.duration_us)
+    condition = words.condition(when.condition)
+    duration = _duration(when.duration_us)
     if when.silent:
         paths = " or ".join(map(print_path, when.silent))
         also = "" if when.condition.literal.bool_value else f", and all that time {condition}"
@@ -114,9 +119,9 @@ def _firing(when: When, words: _Words, is_second: bool) -> Iterator[str]:
 
 def _inputs(definition: RuleDefinition) -> Iterator[str]:
     """Yields the sentences about what a rule of the second edition reads."""
-    reads = [each.read for each in reads_of(definition)]
+    reads = [expression.read for expression in reads_of(definition)]
     condition = definition.require if definition.HasField("require") else definition.when.condition
-    tested = [each.read for each in nodes_of(condition)]
+    tested = [node.read for node in nodes_of(condition)]
     if any(each.removeprefix(BEFORE).startswith(_SERIES) for each in tested):
         yield from _samples(definition.when)
     if any(each.startswith(BEFORE) for each in reads):
@@ -128,7 +133,7 @@ def _inputs(definition: RuleDefinition) -> Iterator[str]:
         )
     if definition.HasField("require") and any(map(relationship_of, tested)):
         yield "A change of a related twin is not checked."
-    raises = any(each.HasField("raise_event") for each in definition.when.actions)
+    raises = any(action.HasField("raise_event") for action in definition.when.actions)
     also = " and to raise these events" if raises else ""
     yield f"It needs no grant to read what it names of the twin{also}."
 
@@ -136,7 +141,7 @@ def _inputs(definition: RuleDefinition) -> Iterator[str]:
 def _samples(when: When) -> Iterator[str]:
     late = "" if when.duration_us else ", and also when it arrives late"
     yield f"Every sample counts, also inside a batch{late}."
-    only_raises = all(each.HasField("raise_event") for each in when.actions)
+    only_raises = all(action.HasField("raise_event") for action in when.actions)
     if when.duration_us and not when.silent and not only_raises:
         yield (
             "Alarms follow the readings however these arrive. For its other actions the duration is"
@@ -183,7 +188,7 @@ class _Words:
     def _clause(self, message: Expression) -> str:
         if message.call in _COMPARISONS:
             left, right = map(self._value, message.arguments)
-            is_time = any(each.call == "now" for each in message.arguments)
+            is_time = any(argument.call == "now" for argument in message.arguments)
             verb = _IN_TIME.get(message.call) if is_time else None
             return f"{left} {verb or _COMPARISONS[message.call]} {right}"
         if message.call == "has":
@@ -203,8 +208,10 @@ class _Words:
         if not message.read:
             text = print_expression(message)
             return f"({text})" if message.arguments else text
-        path, name = own_path(message.read), relationship_of(message.read)
-        is_series, text = path.startswith(_SERIES), print_path(path.removeprefix(_SERIES))
+        path = own_path(message.read)
+        name = relationship_of(message.read)
+        is_series = path.startswith(_SERIES)
+        text = print_path(path.removeprefix(_SERIES))
         if message.read.startswith(BEFORE):
             return f"the previous {'sample' if is_series else 'value'} of {text}"
         if name:

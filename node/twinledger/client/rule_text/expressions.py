@@ -151,7 +151,9 @@ def reads_of(definition: RuleDefinition) -> list[Expression]:
     """Returns the reads in all expressions of a rule."""
     roots = [definition.require, definition.derive.value, definition.when.condition]
     for action in definition.when.actions:
-        roots += [each.value for each in (*action.set.assignments, *action.create.assignments)]
+        roots += [
+            assignment.value for assignment in (*action.set.assignments, *action.create.assignments)
+        ]
         roots += [action.send.value, action.raise_event.value]
     return [node for root in roots for node in nodes_of(root) if node.read]
 
@@ -234,7 +236,8 @@ class _Builder:
             self._read(message, name, [])
 
     def _select(self, message: Expression, scope: _Scope, target: Branch, field: Branch) -> None:
-        root, fields = target, [field]
+        root = target
+        fields = [field]
         while root.data == "select":
             root, inner = root.children
             fields.append(inner)
@@ -304,7 +307,8 @@ class _Builder:
 
 def _relationship(root: Branch) -> str:
     """Returns the name in ``related(NAME)``."""
-    tree, parts = root.children[-1], []
+    tree = root.children[-1]
+    parts = []
     while getattr(tree, "data", "") == "select":
         tree, last = tree.children
         parts.append(last)
@@ -312,7 +316,7 @@ def _relationship(root: Branch) -> str:
         raise TextError(root.meta.start_pos, _NOT_ALONE["related"])
     try:
         tokens = [*tree.children, *reversed(parts)]
-        return relationship(".".join(escape_relationship(name_of(it)) for it in tokens))
+        return relationship(".".join(escape_relationship(name_of(token)) for token in tokens))
     except LedgerError as error:
         fault = f"this cannot be the name of a relationship: {error.detail}"
         raise TextError(tree.meta.start_pos, fault) from None

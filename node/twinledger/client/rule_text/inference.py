@@ -108,7 +108,7 @@ class Report:
     def wrap(self, part: Expression, call: str) -> None:
         """Makes a part the argument of a call. All that it holds keeps its position in the text."""
         positions = self._positions
-        offsets = [positions.of(each) for each in nodes_of(part)]
+        offsets = [positions.of(expression) for expression in nodes_of(part)]
         part.CopyFrom(Expression(call=call, arguments=[part]))
         for node, offset in zip(nodes_of(part.arguments[0]), offsets, strict=True):
             positions.mark(node, offset)
@@ -126,7 +126,7 @@ class Report:
         return self._first(self._pitfalls)
 
     def _first(self, entries: Sequence[tuple[int, str]]) -> tuple[Problem, ...]:
-        return tuple(problem_at(self._text, *each) for each in sorted(entries)[:PROBLEMS_MAX])
+        return tuple(problem_at(self._text, *entry) for entry in sorted(entries)[:PROBLEMS_MAX])
 
 
 class Inference:
@@ -194,7 +194,8 @@ class Inference:
 
     def _read(self, message: Expression, model: TwinModel) -> tuple[Type, str]:
         """Returns the type and the unit of a value of the twin or of a related one."""
-        path, relationship = own_path(message.read), relationship_of(message.read)
+        path = own_path(message.read)
+        relationship = relationship_of(message.read)
         if not relationship:
             try:
                 return model.read_type(path), model.unit(path)
@@ -212,7 +213,8 @@ class Inference:
         return ANY, ""
 
     def _call(self, message: Expression, variables: _Variables) -> Type:
-        name, errors_before = message.call, len(self._report.errors)
+        name = message.call
+        errors_before = len(self._report.errors)
         arguments: list[Type] = []
         for argument in message.arguments:
             if name in ("exists", "all") and len(arguments) == 1:
@@ -264,7 +266,7 @@ class Inference:
         name = message.call
         if name in ("list", "map"):
             return Type(name, _common(arguments if name == "list" else arguments[1::2]))
-        kinds = _result_kinds(FUNCTIONS[name], [each.kind for each in arguments])
+        kinds = _result_kinds(FUNCTIONS[name], [argument.kind for argument in arguments])
         if not kinds:
             self._report.error(message, _mismatch(FUNCTIONS[name], arguments))
             return ANY
@@ -279,7 +281,8 @@ class Inference:
         constants: Sequence[CanonicalValue] = right.constant or ()
         if message.call == "in":
             items = constants[0] if constants else None
-            right, constants = _element(right), items if isinstance(items, list) else ()
+            right = _element(right)
+            constants = items if isinstance(items, list) else ()
         kinds = {left.kind, right.kind}
         if "any" not in kinds and len(kinds) > 1 and kinds != _NUMBERS:
             advice = "write has(...) to test for a value" if "null" in kinds else "convert one side"
@@ -331,9 +334,9 @@ def _element(collection: Type) -> Type:
 
 def _common(types: Sequence[Type]) -> Type | None:
     """Returns the type that all have, or None."""
-    if instant := next((each for each in types if each.schema_name == "dateTime"), None):
+    if instant := next((kind for kind in types if kind.schema_name == "dateTime"), None):
         return instant  # its kind is any, and whatever uses the result must convert it
-    if len({str(each) for each in types}) != 1 or types[0].kind == "any":
+    if len({str(kind) for kind in types}) != 1 or types[0].kind == "any":
         return None
     return Type(types[0].kind, types[0].item)
 
@@ -347,7 +350,7 @@ def _fits(given: Type, wanted: Type) -> bool:
 def _result_kinds(function: Function, kinds: Sequence[str]) -> set[str]:
     """Returns the results of all signatures that fit. More arguments are taken pair by pair."""
     is_paired = function.variadic and len(kinds) > 1
-    groups = [(kinds[0], each) for each in kinds[1:]] if is_paired else [tuple(kinds)]
+    groups = [(kinds[0], kind) for kind in kinds[1:]] if is_paired else [tuple(kinds)]
     results: set[str] = set()
     for group in groups:
         fitting = {
@@ -365,15 +368,17 @@ def _result_kinds(function: Function, kinds: Sequence[str]) -> set[str]:
 
 
 def _mismatch(function: Function, arguments: Sequence[Type]) -> str:
-    kinds = [each.kind for each in arguments]
+    kinds = [argument.kind for argument in arguments]
     if function.name in ("<", "<=", ">", ">=") and kinds[0] == "bool":
         return (
             f"{function.name} cannot compare a bool with that; write a range like 20 < x && x < 40"
         )
-    texts = [each.schema_name for each in arguments if each.schema_name in _TIME_ADVICE]
+    texts = [argument.schema_name for argument in arguments if argument.schema_name in _TIME_ADVICE]
     if texts and {"timestamp", "duration"} & {*kinds}:
         return f"a {texts[0]} of a model {_TIME_ADVICE[texts[0]].format('...')}"
-    near = [each for each in function.signatures if each.parameters[:1] == (kinds[0],)]
+    near = [
+        signature for signature in function.signatures if signature.parameters[:1] == (kinds[0],)
+    ]
     taken = ", ".join(f"({', '.join(each.parameters)})" for each in near or function.signatures)
     name = _SIGNS.get(function.name, function.name)
     return f"{name} cannot take ({shortened(', '.join(kinds), 60)}); give it {taken}"

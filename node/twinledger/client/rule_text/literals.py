@@ -54,8 +54,10 @@ def string(token: str, offset: int) -> str | bytes:
     quoted = token.lstrip("bBrR")
     prefix = token[: -len(quoted)].lower()
     width = 3 if quoted[:3] in ('"""', "'''") else 1
-    body, start = quoted[width:-width], offset + len(prefix) + width
-    pieces, end = [], 0
+    body = quoted[width:-width]
+    start = offset + len(prefix) + width
+    pieces = []
+    end = 0
     try:
         for match in () if "r" in prefix else _ESCAPE.finditer(body):
             pieces.append(body[end : match.start()].encode())

@@ -140,7 +140,8 @@ class TwinModel:
 
     def change_in(self, other: TwinModel, path: str) -> str:
         """Returns words such as ``lacks flow`` if one of its paths differs in another model."""
-        old, new = self.meaning(path), other.meaning(path)
+        old = self.meaning(path)
+        new = other.meaning(path)
         if old in ("", new):
             return ""
         name = print_path(path)

@@ -50,9 +50,9 @@ def heading(text: str) -> Heading:
     with _reporting(text):
         name, scope, _, kind = syntax_tree(_without_mark(text), "rule").children
         tokens = [scope.children[1]] if scope.children[0] == "model" else []
-        creations = [each.children for each in kind.children[3:] if each.data == "create"]
+        creations = [child.children for child in kind.children[3:] if child.data == "create"]
         tokens += [model for label, model, *_ in creations if label is None]
-        return Heading(str(name), [name_of(each) for each in tokens])
+        return Heading(str(name), [name_of(token) for token in tokens])
 
 
 def parse_rule(text: str) -> RuleDefinition:
@@ -104,7 +104,8 @@ def parse_with_positions(
         has_before: Whether the twins of a scope have a value that is called `before`.
         model_names: What the short names of models stand for.
     """
-    definition, positions = RuleDefinition(), Positions(model_names)
+    definition = RuleDefinition()
+    positions = Positions(model_names)
     with _reporting(text):
         # Some editors begin a file with a byte order mark.
         name, scope, terms, kind = syntax_tree(_without_mark(text), "rule").children
@@ -154,19 +155,19 @@ def _settle_edition(
 
 
 def _fill_terms(definition: RuleDefinition, tree: Branch, positions: Positions) -> None:
-    for each in tree.children:
-        keyword, *rest = each.children
-        if each.data == "follows":
+    for child in tree.children:
+        keyword, *rest = child.children
+        if child.data == "follows":
             definition.second.follows = True
             positions.novelties.append((keyword.start_pos, "follows the twin"))
-        elif each.data == "ends":
+        elif child.data == "ends":
             _add_parties(rest, positions)
             definition.second.parties[:] = sorted(positions.parties)
             positions.novelties.append((keyword.start_pos, "ends only with"))
-        elif each.data == "protects":
+        elif child.data == "protects":
             _add_protected(definition, rest, positions)
             positions.novelties.append((keyword.start_pos, "protects"))
-        elif each.data == "writes":
+        elif child.data == "writes":
             definition.second.writes_without_grant = True
             positions.novelties.append((keyword.start_pos, "writes without a grant"))
         elif positions.edition is not None:
@@ -204,7 +205,7 @@ def _add_parties(tokens: list[Branch], positions: Positions) -> None:
 
 def _refuse_in(message: Expression, prefix: str, positions: Positions, fault: str) -> None:
     """Raises TextError at the first read of a previous or of a related value."""
-    if read := next((each for each in nodes_of(message) if each.read.startswith(prefix)), None):
+    if read := next((node for node in nodes_of(message) if node.read.startswith(prefix)), None):
         raise TextError(positions.of(read), fault)
 
 
@@ -283,7 +284,8 @@ def _fill_when(when: When, tree: Branch, positions: Positions) -> None:
         when.dead_time_us = duration_us(token, token.start_pos)
     has_each = False
     for each in actions:
-        action, offset = when.actions.add(), each.meta.start_pos
+        action = when.actions.add()
+        offset = each.meta.start_pos
         positions.mark(action, offset)
         _FILL_ACTION[each.data](action, positions, *each.children)
         if action.set.each or action.send.each:
@@ -303,7 +305,7 @@ def _check_total(positions: Positions, dead_time: Branch, actions: list[Branch])
     if dead_time is not None:
         fault = 'a total is reached only once; leave out "at most once in"'
         raise TextError(dead_time.meta.start_pos, fault)
-    if other := next((each for each in actions if each.data != "raise"), None):
+    if other := next((action for action in actions if action.data != "raise"), None):
         fault = f"a total is added up by mirrors, which cannot {other.data} anything"
         raise TextError(other.meta.start_pos, f'{fault}; write "raise", or leave out "in total"')
 
@@ -321,7 +323,7 @@ def _fill_duration(when: When, tree: Branch, positions: Positions) -> None:
 
 
 def _fill_silent(when: When, positions: Positions) -> None:
-    when.silent.extend(sorted({each.read for each in positions.silent}))
+    when.silent.extend(sorted({expression.read for expression in positions.silent}))
     if when.silent and not when.duration_us:
         advice = 'end the condition with a duration, like "for 1h"'
         raise TextError(positions.of(positions.silent[0]), f"a silence needs a length; {advice}")
@@ -332,8 +334,8 @@ def _fill_silent(when: When, positions: Positions) -> None:
 
 def _fill_set(action: RuleAction, positions: Positions, assignments: Branch, on: Branch) -> None:
     action.set.relationship, action.set.each = _target(on)
-    for each in assignments.children:
-        _fill_assignment(action.set.assignments.add(), each, positions)
+    for child in assignments.children:
+        _fill_assignment(action.set.assignments.add(), child, positions)
 
 
 def _fill_send(action: RuleAction, positions: Positions, *children: Branch) -> None:
@@ -351,8 +353,8 @@ def _fill_create(action: RuleAction, positions: Positions, *children: Branch) ->
     label, model, relationship, assignments = children
     action.create.model = _model(model, positions, is_label=label is not None)
     action.create.relationship = _relationship(relationship)
-    for each in assignments.children if assignments else ():
-        _fill_assignment(action.create.assignments.add(), each, positions)
+    for child in assignments.children if assignments else ():
+        _fill_assignment(action.create.assignments.add(), child, positions)
 
 
 def _fill_raise(action: RuleAction, positions: Positions, name: Branch, value: Branch) -> None:
@@ -382,7 +384,7 @@ def _fill_assignment(assignment: Assignment, tree: Branch, positions: Positions)
 
 
 def _path(tree: Branch) -> str:
-    return path_of([name_of(each) for each in tree.children], tree.meta.start_pos)
+    return path_of([name_of(child) for child in tree.children], tree.meta.start_pos)
 
 
 def _target(tree: Branch | None) -> tuple[str, bool]:
@@ -394,5 +396,5 @@ def _target(tree: Branch | None) -> tuple[str, bool]:
 
 def _relationship(tree: Branch) -> str:
     with _as_ledger_checks(tree.meta.start_pos):
-        parts = (escape_relationship(name_of(each)) for each in tree.children)
+        parts = (escape_relationship(name_of(child)) for child in tree.children)
         return names.relationship(".".join(parts))

@@ -51,7 +51,8 @@ class InvalidRule(LedgerError):  # noqa: N818 - it is a finding about the text
     """
 
     def __init__(self, problems: Sequence[Problem]) -> None:
-        first, more = problems[0], len(problems) - 1
+        first = problems[0]
+        more = len(problems) - 1
         detail = f"line {first.line}, column {first.column}: {first.message}"
         super().__init__(Code.INVALID_RULE, f"{detail} (and {more} more)" if more else detail)
         self.problems: tuple[Problem, ...] = tuple(problems)

@@ -138,7 +138,8 @@ def _acceptable(parser: Any) -> set[str]:
 
 def _unexpected(offset: int, word: str, previous: str, expected: AbstractSet[str]) -> TextError:
     """Returns the error for a word that the grammar does not allow; an empty one is the end."""
-    after_value, before_value = "QMARK" in expected, "NUMBER" in expected
+    after_value = "QMARK" in expected
+    before_value = "NUMBER" in expected
     if (word == "{" and after_value and previous.isidentifier()) or (word == "." and before_value):
         return left_out(offset, "protobuf messages", 'write a map, like {"name": 1}')
     if word == "?" and previous in (".", "[", "{"):
@@ -191,10 +192,13 @@ def _choices(expected: AbstractSet[str]) -> str:
     """Returns the terminals in words, with one word for all that begin or continue a value."""
     words = []
     if "NUMBER" in expected:
-        words, expected = ["a value"], expected & {"RPAR", "RSQB", "RBRACE"}
+        words = ["a value"]
+        expected = expected & {"RPAR", "RSQB", "RBRACE"}
     elif "QMARK" in expected:
-        words, expected = ["an operator"], expected - _OPERATORS - {"LPAR"}
+        words = ["an operator"]
+        expected = expected - _OPERATORS - {"LPAR"}
     elif {"IN", "_THEN"} <= expected:
-        words, expected = ['"in total"'], expected - {"IN"}
+        words = ['"in total"']
+        expected = expected - {"IN"}
     words += sorted({_TERMINALS.get(each, f'"{each.strip("_").lower()}"') for each in expected})
     return " or ".join(filter(None, [", ".join(words[:-1]), words[-1]]))

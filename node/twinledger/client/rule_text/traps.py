@@ -76,24 +76,26 @@ class Traps:
             self._report.warn(part, f"{fault}; {advice}")
 
     def _of_require(self) -> None:
-        nodes, report, second = self._nodes, self._report, self._definition.second
-        series = next((each for each in nodes if each.read.startswith(_SERIES)), None)
+        nodes = self._nodes
+        report = self._report
+        second = self._definition.second
+        series = next((node for node in nodes if node.read.startswith(_SERIES)), None)
         if series and not self._is_second:
             fault = f"a require sees only the latest sample of {print_path(series.read)}"
             effect = "a backdated sample, or one that is not the newest of its batch, passes it"
             report.pitfall(series, f"{fault}: {effect}")
-        if related := next((each for each in nodes if relationship_of(each.read)), None):
+        if related := next((node for node in nodes if relationship_of(node.read)), None):
             fault = "this is checked only when this twin changes: the related twin can change"
             report.pitfall(related, f"{fault} freely, and this twin is then stuck until it fits")
         guards, rest = _guarded(self._condition)
         for part in _conjuncts(rest):
-            reads = sorted(each.read for each in part.arguments)
+            reads = sorted(argument.read for argument in part.arguments)
             if part.call in ("<", ">", "!=") and reads[0] == BEFORE + reads[1]:
                 fault = f"this rejects each transaction that leaves {print_read(reads[1])} as it is"
                 advice = "leave it out" if part.call == "!=" else f"write {part.call}="
                 report.pitfall(part, f"{fault}; {advice}")
         for path, guard in guards.items():
-            is_compared = any(each.read == BEFORE + path for each in nodes)
+            is_compared = any(node.read == BEFORE + path for node in nodes)
             if is_compared and BEFORE + path not in guards and not path.startswith(_SERIES):
                 fault = f"whoever deletes {print_read(path)} can then set it to any value"
                 report.pitfall(guard, f"{fault}; write !has({print_read(BEFORE + path)}) instead")
@@ -118,7 +120,9 @@ class Traps:
                 self._report.warn(node, f"{fault} without it is rejected; {advice}")
 
     def _of_when(self) -> None:
-        when, nodes, report = self._definition.when, self._nodes, self._report
+        when = self._definition.when
+        nodes = self._nodes
+        report = self._report
         clock = next((node for node in nodes if node.call == "now"), None)
         is_timed = self._is_second and (when.duration_us or clock)
         if not is_timed and not any(node.read for node in nodes):
@@ -127,10 +131,14 @@ class Traps:
         elif clock and not self._is_second:
             fault = "time alone fires no rule of edition 1: the condition is tested only when the"
             report.pitfall(clock, f'{fault} twin changes; under protocol 2 write "edition 2"')
-        if self._definition.second.follows and any(it.HasField("create") for it in when.actions):
+        if self._definition.second.follows and any(
+            action.HasField("create") for action in when.actions
+        ):
             fault = "it follows the twin to any buyer, whether it is offered to that member or not"
             report.warn(when, f"{fault}, and creates twins there that your member will own")
-        wavers = not self._is_second or any(own_path(it.read).startswith(_SERIES) for it in nodes)
+        wavers = not self._is_second or any(
+            own_path(expression.read).startswith(_SERIES) for expression in nodes
+        )
         if wavers and not when.dead_time_us and not when.duration_us:
             fault = "without a dead time, a value that wavers fires the rule again and again"
             report.warn(when, f'{fault}; write "at most once in 1h" before "then"')
@@ -148,7 +156,10 @@ class Traps:
                 needs = "" if self._is_second else ", which needs protocol 2"
                 advice = f'to act on all of them write "on each {name}"{needs}'
                 self._report.pitfall(action, f"{fault} fails with NO_RELATED_TWIN; {advice}")
-        reads = {relationship_of(each.read): each for each in reads_of(self._definition)[::-1]}
+        reads = {
+            relationship_of(expression.read): expression
+            for expression in reads_of(self._definition)[::-1]
+        }
         effect = "rejects every change" if self._definition.HasField("require") else "fails"
         for relationship, read in reads.items():
             if name := self._if_several(relationship):
@@ -181,8 +192,12 @@ class Traps:
         """Warns if the condition reads what one of these rules derives from a series."""
         for other in others if self._is_second else ():
             path, name = other.derive.path, other.name
-            series = [it.read for it in reads_of(other) if it.read.startswith(_SERIES)]
-            reads = (it for it in self._nodes if overlap(it.read.removeprefix(BEFORE), path))
+            series = [
+                expression.read
+                for expression in reads_of(other)
+                if expression.read.startswith(_SERIES)
+            ]
+            reads = (node for node in self._nodes if overlap(node.read.removeprefix(BEFORE), path))
             if path and series and name != self._definition.name and (read := next(reads, None)):
                 fault = f"the rule {name} derives {print_read(path)} only from the last sample of"
                 advice = f"to see every sample, read {print_read(series[0])} here"
@@ -194,15 +209,17 @@ class Traps:
         A subtype inherits every name as it is, so it needs no look of its own.
         """
         definition, model = self._definition, self._model
-        used: list[tuple[object, str]] = [(it, it.read) for it in reads_of(definition)]
-        used += [(it, it.read) for it in self._positions.silent]
+        used: list[tuple[object, str]] = [
+            (expression, expression.read) for expression in reads_of(definition)
+        ]
+        used += [(expression, expression.read) for expression in self._positions.silent]
         used += [(definition.derive, definition.derive.path)] * definition.HasField("derive")
         for action in definition.when.actions:
             aimed = action.set if action.HasField("set") else action.send
             if aimed.relationship:
                 used.append((action, f"relationship/{aimed.relationship}"))
             else:
-                used += [(it, it.path) for it in action.set.assignments]
+                used += [(assignment, assignment.path) for assignment in action.set.assignments]
                 used += [(action, f"command/{action.send.name}")] * action.HasField("send")
         seen = set[str]()
         for part, read in used:
@@ -219,12 +236,13 @@ class Traps:
 
 def _guarded(condition: Expression) -> tuple[dict[str, Expression], Sequence[Expression]]:
     """Splits ``!has(a) || b || c`` into its guards by their paths, and the other alternatives."""
-    guards, rest = {}, []
-    for each in condition.arguments if condition.call == "||" else [condition]:
-        if each.call == "!" and each.arguments[0].call == "has":
-            guards[each.arguments[0].arguments[0].read] = each
+    guards = {}
+    rest = []
+    for argument in condition.arguments if condition.call == "||" else [condition]:
+        if argument.call == "!" and argument.arguments[0].call == "has":
+            guards[argument.arguments[0].arguments[0].read] = argument
         else:
-            rest.append(each)
+            rest.append(argument)
     return guards, rest
 
 
@@ -233,7 +251,7 @@ def _conjuncts(alternatives: Sequence[Expression]) -> Sequence[Expression]:
     if len(alternatives) != 1:
         return []
     parts = alternatives[0].arguments if alternatives[0].call == "&&" else alternatives
-    return [each for each in parts if each.call in (*_MIRRORED, "!=")]
+    return [expression for expression in parts if expression.call in (*_MIRRORED, "!=")]
 
 
 def _is_never_true(condition: Expression) -> bool:
@@ -258,8 +276,8 @@ def _has_empty_range(comparisons: Iterable[Expression]) -> bool:
     # The second item orders a strict limit just inside its number.
     lowest: dict[str, tuple[float, int]] = {}
     highest: dict[str, tuple[float, int]] = {}
-    for each in comparisons:
-        (left, right), sign = each.arguments, each.call
+    for comparison in comparisons:
+        (left, right), sign = comparison.arguments, comparison.call
         if right.read:
             left, right, sign = right, left, _MIRRORED.get(sign, sign)
         kind = right.literal.WhichOneof("kind")

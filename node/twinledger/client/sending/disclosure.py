@@ -88,9 +88,9 @@ class Disclosure:
         self, transactions: Sequence[SignedTransaction], seconds: float
     ) -> list[bool]:
         """Returns for each transaction whether any node may get it. Raises as `trusted_answers`."""
-        every = [self._values_of(each) for each in transactions]
-        refusals = await self._ask((path for each in every for path in each.paths), seconds)
-        return [_first_refusal(each, refusals) is None for each in every]
+        every = [self._values_of(transaction) for transaction in transactions]
+        refusals = await self._ask((path for values in every for path in values.paths), seconds)
+        return [_first_refusal(values, refusals) is None for values in every]
 
     async def recipient(
         self, node: RemoteNode, transaction: SignedTransaction, seconds: float
@@ -101,7 +101,8 @@ class Disclosure:
             KeptOut: it has a value that may be private, and no trusted node is up.
             LedgerError: as `trusted_answers`; CONNECTION_LOST if a trusted node may yet accept it.
         """
-        values, deadline = self._values_of(transaction), Deadline(seconds)
+        values = self._values_of(transaction)
+        deadline = Deadline(seconds)
         try:
             refusal = _first_refusal(values, await self._ask(values.paths, seconds))
         except LedgerError as error:
@@ -164,7 +165,8 @@ class Disclosure:
 
     def _values_of(self, transaction: SignedTransaction) -> PlainValues:
         """Also notes the twins that it creates, since writes may follow before they exist."""
-        values, creations = PlainValues.of(transaction), self._creations
+        values = PlainValues.of(transaction)
+        creations = self._creations
         for twin_id, model in () if values.changes_privacy else values.new_models.items():
             creations[twin_id] = _Creation(model, transaction.expires_at_us)
             if len(creations) > _CREATIONS_MAX:
@@ -176,7 +178,11 @@ class Disclosure:
         session = self._session
         for is_fit in (session.is_own, session.trusts):
             endpoints = session.nodes.endpoints
-            unfit = {it.address for it in endpoints if not is_fit(it) or session.spares(it)}
+            unfit = {
+                endpoint.address
+                for endpoint in endpoints
+                if not is_fit(endpoint) or session.spares(endpoint)
+            }
             if node := session.nodes.first(unfit):
                 return node
         return None
@@ -195,11 +201,17 @@ class Disclosure:
         return question.answer.result()
 
     async def _ask_next(self, seconds: float) -> Refusals:
-        session, question, self._next = self._session, self._next, None
+        session = self._session
+        question = self._next
+        self._next = None
         paths = question.paths if question else set()
         creations = ((twin_id, self._creations.get(twin_id)) for twin_id, _ in paths)
         now_us = session.time.now_us
-        new_models = {key: it.model for key, it in creations if it and it.expires_at_us > now_us}
+        new_models = {
+            key: creation.model
+            for key, creation in creations
+            if creation and creation.expires_at_us > now_us
+        }
         return await path_checks.path_refusals(session, paths, seconds, new_models)
 
     async def _is_ordered(

@@ -57,7 +57,7 @@ def check_samples(series: str, earliest_us: int, values: Iterable[PropertyValue]
     """Does both for the samples of a series."""
     check_clock(series, earliest_us)
     if not degrees_of(series):
-        values = (each for each in values if type(each) in (list, dict))
+        values = (value for value in values if type(value) in (list, dict))
     check_values({series: [*values]})
 
 
@@ -115,18 +115,20 @@ def named_values(operation: Operation) -> list[tuple[str, Value]]:
     """
     match kind := operation.WhichOneof("kind") or "":
         case "create_twin" | "update_twin" | "migrate_twin":
-            return [(each.path, each.set) for each in getattr(operation, kind).changes[:]]
+            return [(change.path, change.set) for change in getattr(operation, kind).changes[:]]
         case "record":
             return [
-                (each.series, it) for each in operation.record.batches[:] for it in each.values[:]
+                (batch.series, value)
+                for batch in operation.record.batches[:]
+                for value in batch.values[:]
             ]
         case "correct_samples":
             correction = operation.correct_samples
-            return [(correction.series, each.new_value) for each in correction.changes]
+            return [(correction.series, change.new_value) for change in correction.changes]
         case "send_command" | "raise_event" | "answer_command":
             message = getattr(operation, kind)
             return [(message.name, message.result if kind == "answer_command" else message.value)]
         case "relate":
             entries = operation.relate.properties.map_value.entries
-            return [(f"{operation.relate.name}/{each.key}", each.value) for each in entries]
+            return [(f"{operation.relate.name}/{entry.key}", entry.value) for entry in entries]
     return []

@@ -33,9 +33,9 @@ class Cost(NamedTuple):
 def total(costs: Iterable[Cost]) -> Cost:
     """Returns the sum of one cost or more."""
     size = work = 0
-    for each in costs:
-        size += each.size
-        work += each.work
+    for cost in costs:
+        size += cost.size
+        work += cost.work
     return Cost(size, work)
 
 
@@ -72,13 +72,18 @@ class Room(NamedTuple):
         """
         packed: list[Item] = []
         size = work = operations = 0
-        previous, size_max = None, min(self.size, PACKED_BYTES_MAX)
+        previous = None
+        size_max = min(self.size, PACKED_BYTES_MAX)
         for subject, cost, item in items:
-            size, work = size + cost.size, work + cost.work
+            size = size + cost.size
+            work = work + cost.work
             operations += subject != previous
             if packed and (size > size_max or work > self.work or operations > self.operations):
                 yield packed
-                packed, size, work, operations = [], cost.size, cost.work, 1
+                packed = []
+                size = cost.size
+                work = cost.work
+                operations = 1
             packed.append(item)
             previous = subject
         if packed:

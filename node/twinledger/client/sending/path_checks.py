@@ -36,7 +36,8 @@ async def path_refusals(
         for twin_id, own in groupby(page, itemgetter(0)):
             model = new_models.get(twin_id) if new_models else None
             request.twins.add(twin_id=twin_id, paths=[path for _, path in own], new_model=model)
-        ask, substance = partial(_ask, request, len(page)), pb.CheckPathsResponse.SerializeToString
+        ask = partial(_ask, request, len(page))
+        substance = pb.CheckPathsResponse.SerializeToString
         answers = await trusted_answers(session, ask, substance, seconds)
         for path, status in zip(page, answers[0].statuses, strict=True):
             if status != pb.PATH_STATUS_PUBLIC:
@@ -57,7 +58,11 @@ async def private_names(
         if error.code is not Code.BAD_REQUEST:
             raise
         return {}
-    return {path: it for path, it in refusals.items() if it.code is Code.PROPERTY_IS_PRIVATE}
+    return {
+        path: refusal
+        for path, refusal in refusals.items()
+        if refusal.code is Code.PROPERTY_IS_PRIVATE
+    }
 
 
 def new_name_refusal(path: TwinPath) -> LedgerError:

@@ -50,7 +50,8 @@ async def find_private_names(
     `trusted_answers`.
     """
     distinct_names = sorted(set(names))
-    twins, has_private_data = private_twins(distinct_names, sorted(planned)), bool(planned)
+    twins = private_twins(distinct_names, sorted(planned))
+    has_private_data = bool(planned)
     for page in batched(distinct_names, _NAMES_AT_ONCE, strict=False):
         ask = partial(_ask, pb.FindPrivateNamesRequest(names=page))
         answer, *_ = await trusted_answers(session, ask, _substance, seconds)

@@ -60,7 +60,7 @@ class Sender:
     @property
     def co_authors(self) -> list[str]:
         """The names of those who sign after the authors."""
-        return [each.name for each in self._co_signers]
+        return [signer.name for signer in self._co_signers]
 
     def draft(
         self,
@@ -241,7 +241,8 @@ class Sender:
         prefers_stream: bool,
     ) -> ledger_service_pb2.TransactionStatus:
         """Hands a transaction to a node, or continues the `begun` delivery; returns the answer."""
-        raw, wait_for = transaction.raw, wait.to_message()
+        raw = transaction.raw
+        wait_for = wait.to_message()
         try:
             with transaction.delivery(node.address, is_counted=begun is not None):
                 if begun is not None:
@@ -284,7 +285,7 @@ class Sender:
             LedgerError: it would be refused, or this identity may not simulate it.
         """
         request = ledger_service_pb2.SimulateRequest(
-            operations=[each.SerializeToString() for each in operations],
+            operations=[operation.SerializeToString() for operation in operations],
             co_authors=[*co_authors, *self.co_authors],
             is_public=current_consent().public,
         )

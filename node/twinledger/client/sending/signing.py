@@ -101,7 +101,8 @@ class Draft:
 
     def with_signatures(self, signatures: Sequence[bytes]) -> SignedTransaction:
         """Returns the transaction with its authors' signatures, in order."""
-        raw, deliveries = assemble(self.body, signatures), Deliveries(0, self.may_end_keys)
+        raw = assemble(self.body, signatures)
+        deliveries = Deliveries(0, self.may_end_keys)
         return SignedTransaction(self.id, raw, self.expires_at_us, deliveries)
 
 
@@ -145,7 +146,7 @@ def sign_together(items: Sequence[Draft | SignedTransaction]) -> list[SignedTran
 
 async def signed_together(items: Sequence[Draft | SignedTransaction]) -> list[SignedTransaction]:
     """Like `sign_together`, but a slow key does not hold up the event loop."""
-    if any(is_slow(author) for it in items if isinstance(it, Draft) for author in it.authors):
+    if any(is_slow(author) for item in items if isinstance(item, Draft) for author in item.authors):
         return await in_thread(partial(sign_together, items))
     return sign_together(items)
 
@@ -204,7 +205,9 @@ class SigningQueue:
         try:
             while self._waiting:
                 for group in self._take():
-                    if drafts := {draft: it for draft, it in group.items() if not it.done()}:
+                    if drafts := {
+                        draft: future for draft, future in group.items() if not future.done()
+                    }:
                         signing = in_thread(partial(_sign, [*drafts]))
                         try:
                             await asyncio.wait([signing])
@@ -215,7 +218,8 @@ class SigningQueue:
             self._slow = None
 
     def _take(self) -> list[_Waiting]:
-        waiting, self._waiting = self._waiting, {}
+        waiting = self._waiting
+        self._waiting = {}
         groups = _groups([draft for draft, future in waiting.items() if not future.done()])
         return [{draft: waiting[draft] for draft in group} for group in groups]
 

@@ -45,7 +45,8 @@ async def trusted_answers[Answer](
         NotTrusted: this client can ask neither a trusted node nor enough members.
         LedgerError: a trusted node's refusal; CONNECTION_LOST if too few agree in time.
     """
-    deadline, pauses = Deadline(session.seconds(seconds)), Pauses(session.nodes)
+    deadline = Deadline(session.seconds(seconds))
+    pauses = Pauses(session.nodes)
     enough = members or _enough_members(session)
     _require_askable(session, enough)
     while True:
@@ -69,7 +70,10 @@ async def trusted_answers[Answer](
         if not failures or (votes and failures[0].code is not Code.NOT_A_READER):
             failures.insert(0, LedgerError(Code.CONNECTION_LOST, _TOO_FEW, next_step=_ADVICE))
         pause_seconds = pauses.next(failures[0])
-        if RETRYABLE.isdisjoint(it.code for it in failures) or pause_seconds >= deadline.remaining:
+        if (
+            RETRYABLE.isdisjoint(failure.code for failure in failures)
+            or pause_seconds >= deadline.remaining
+        ):
             raise failures[0]
         await asyncio.sleep(pause_seconds)
 

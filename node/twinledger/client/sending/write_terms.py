@@ -56,7 +56,7 @@ class Binding(NamedTuple):
         """The readers that it has only because they had the twin."""
         if not self.named or EVERY_MEMBER in self.readers:
             return []
-        added = (it for it in self.readers if it not in self.named)
+        added = (reader for reader in self.readers if reader not in self.named)
         return [it for it in added if it.rpartition(":")[0] not in self.named]
 
     @classmethod
@@ -86,7 +86,7 @@ class SeriesTerms:
     @property
     def latest(self) -> Binding | None:
         """The current binding, or else the one that was current last."""
-        return max(reversed(self.bindings), key=lambda each: each.to_us, default=None)
+        return max(reversed(self.bindings), key=lambda binding: binding.to_us, default=None)
 
     @property
     def is_new_and_public(self) -> bool:
@@ -105,17 +105,17 @@ class SeriesTerms:
             if after_height
             else [*map(range, self.gone_us[::2], self.gone_us[1::2], strict=False)]
         )
-        for each in self.bindings:
-            if each.erased > after_height:
-                periods.append(range(each.from_us, each.to_us))
-            elif not each.closed:
-                kept_us = first_kept_day(each.keep_days, time_us) * DAY_US
-                periods.append(range(each.from_us, min(each.to_us, kept_us)))
+        for binding in self.bindings:
+            if binding.erased > after_height:
+                periods.append(range(binding.from_us, binding.to_us))
+            elif not binding.closed:
+                kept_us = first_kept_day(binding.keep_days, time_us) * DAY_US
+                periods.append(range(binding.from_us, min(binding.to_us, kept_us)))
         # Nobody has agreed to the readings between an erasure and the next binding either.
-        for each, following in zip_longest(self.bindings, self.bindings[1:]):
-            if each.erased > after_height and not each.sold:
+        for binding, following in zip_longest(self.bindings, self.bindings[1:]):
+            if binding.erased > after_height and not binding.sold:
                 end_us = following.reopened_us if following else CALENDAR_END_US
-                periods.append(range(each.to_us, end_us))
+                periods.append(range(binding.to_us, end_us))
         return [*filter(None, periods)]
 
 
@@ -125,10 +125,14 @@ def _series_terms(name: str, raw: bytes) -> SeriesTerms:
     bindings = tuple(Binding.of(*each) for each in enumerate(it.bindings))
     following = Binding.of(len(bindings), it.next) if it.HasField("next") else None
     standing = it.manages, it.restricted, it.has_public, tuple(it.gone_us)
-    own = (each for each in bindings if each.named and not (each.sold or each.closed))
-    cuts_us = {each.to_us for each in own if each.from_us < each.to_us}
-    writable = (each for each in bindings if not (each.closed or each.refusal))
-    legs = tuple(each for each in writable if each.custodians and each.from_us not in cuts_us)
+    own = (
+        binding for binding in bindings if binding.named and not (binding.sold or binding.closed)
+    )
+    cuts_us = {binding.to_us for binding in own if binding.from_us < binding.to_us}
+    writable = (binding for binding in bindings if not (binding.closed or binding.refusal))
+    legs = tuple(
+        binding for binding in writable if binding.custodians and binding.from_us not in cuts_us
+    )
     return SeriesTerms(name, it.is_private, it.number, bindings, following, *standing, legs)
 
 
@@ -197,17 +201,21 @@ class KnownTerms:
         raise LedgerError(Code.COLLECTION_CHANGED, "the twins keep changing")
 
     def _missing(self, wanted: Wanted) -> Iterator[list[pb.NamedSeries]]:
-        page, count, now_us = list[pb.NamedSeries](), 0, self._session.time.now_us
+        page = list[pb.NamedSeries]()
+        count = 0
+        now_us = self._session.time.now_us
         for twin_id, series in wanted.items():
             if (twin := self.twins.get(twin_id)) and twin.until_us <= now_us:
                 twin = self.twins[twin_id] = KnownTwin()
-            missing = [it for it in series if it not in twin.series] if twin else [*series]
+            missing = [name for name in series if name not in twin.series] if twin else [*series]
             while missing:
                 page.append(pb.NamedSeries(twin_id=twin_id, series=missing[: _ASKED_MAX - count]))
-                missing, count = missing[_ASKED_MAX - count :], count + len(page[-1].series)
+                missing = missing[_ASKED_MAX - count :]
+                count = count + len(page[-1].series)
                 if count == _ASKED_MAX:
                     yield page
-                    page, count = [], 0
+                    page = []
+                    count = 0
         if page:
             yield page
 
@@ -220,7 +228,8 @@ class KnownTerms:
             )
             for start in range(0, max(len(collections), 1), _COLLECTIONS_MAX)
         ]
-        first, has_outdated = answers[0], self._drop_changed(answers[:1])
+        first = answers[0]
+        has_outdated = self._drop_changed(answers[:1])
         self.height, self.time_us, self.subjects = first.height, first.time_us, first.subjects[:]
         for named, terms in zip(twins, first.twins, strict=True):
             self._note(named, terms)
@@ -242,16 +251,16 @@ class KnownTerms:
         request.MergeFrom(self._question)
         ask = partial(self._answer_of, request)
         answers = await trusted_answers(self._session, ask, _substance, self._seconds)
-        answers[0].height = min(each.height for each in answers)
-        answers[0].time_us = min(each.time_us for each in answers)
+        answers[0].height = min(answer.height for answer in answers)
+        answers[0].time_us = min(answer.time_us for answer in answers)
         return answers[0]
 
     async def _answer_of(
         self, request: pb.GetWriteTermsRequest, node: RemoteNode, seconds: float
     ) -> pb.GetWriteTermsResponse:
-        sizes = [len(each.series) for each in request.twins]
+        sizes = [len(twin.series) for twin in request.twins]
         answer = await node.segments.GetWriteTerms(request, timeout=seconds)
-        if answer.height < self.height or sizes != [len(each.series) for each in answer.twins]:
+        if answer.height < self.height or sizes != [len(terms.series) for terms in answer.twins]:
             raise LedgerError(Code.ANSWER_UNPROVEN, "the terms do not match the question")
         return answer
 
@@ -263,8 +272,12 @@ class KnownTerms:
         for name, message in zip(named.series, answer.series, strict=True):
             terms = _series_terms(name, message.SerializeToString())
             twin.series[terms.name], latest = terms, terms.latest
-            self._collections.update(each.collection for each in terms.bindings)
-            self.models.update(it.model for it in (*terms.bindings, terms.next) if it and it.model)
+            self._collections.update(binding.collection for binding in terms.bindings)
+            self.models.update(
+                binding.model
+                for binding in (*terms.bindings, terms.next)
+                if binding and binding.model
+            )
             if terms.next or latest is None or latest.refusal:
                 self.unsettled.add((twin_id, name))
             else:

@@ -93,7 +93,7 @@ class TypedTwins:
 
         To delete or increment a property, use `twins.update`.
         """
-        kinds = [type(each) for each in (reported, desired) if each is not None]
+        kinds = [type(properties) for properties in (reported, desired) if properties is not None]
         await self._checks.before_write(twin_id, kinds, timeout_seconds)
         receipt = await self._twins.update(
             twin_id,
@@ -124,10 +124,10 @@ class TypedTwins:
         timeout_seconds: Seconds | None = None,
     ) -> Sequence[TransactionReceipt]:
         """Records the samples of some series, each like `Pump.temperature([(now, 20.5)])`."""
-        samples = {each.name: each.samples for each in series}
+        samples = {typed_samples.name: typed_samples.samples for typed_samples in series}
         if len(samples) < len(series):
             raise LedgerError(Code.BAD_REQUEST, "give all samples of a series in one list")
-        kinds = [each.owner for each in series]
+        kinds = [typed_samples.owner for typed_samples in series]
         await self._checks.before_write(twin_id, kinds, timeout_seconds)
         receipts = await self._twins.record(
             twin_id,

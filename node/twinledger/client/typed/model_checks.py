@@ -89,7 +89,7 @@ class ModelChecks:
     ) -> None:
         """Warns if the twin has migrated meanwhile, and once if it cannot be read. Never raises."""
         self._height, known = self._session.seen.height, self._twins.get(twin_id)
-        events = (event for each in receipts for event in each.events)
+        events = (event for receipt in receipts for event in receipt.events)
         own = {each.version for each in events if each.subject == twin_id and each.version}
         if not own or (known is not None and known.model is None):
             return

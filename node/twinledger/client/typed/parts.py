@@ -52,7 +52,7 @@ def by_path(properties: Properties | Fields) -> dict[str, Value]:
 
 def _is_geometry(value: Properties | Fields) -> bool:
     """Only a geometry has a required field. The ledger takes it as one value, without parts."""
-    return any(each.default is MISSING for each in fields(value))
+    return any(field.default is MISSING for field in fields(value))
 
 
 def from_paths[Shape: Properties](
@@ -257,9 +257,9 @@ class TypedTwin[Shape: Properties]:
             LedgerError: the reason why that of a private series is not known.
         """
         self._require_own(series)
-        for each in self.twin.private_latest:
-            if each.name == series.name and each.error:
-                raise each.error
+        for sample in self.twin.private_latest:
+            if sample.name == series.name and sample.error:
+                raise sample.error
         value = self.twin.latest.get(series.name)
         return None if value is None else series.read(value)
 
@@ -267,7 +267,7 @@ class TypedTwin[Shape: Properties]:
         """Returns the ids of a relationship's targets, each with the relationship's properties."""
         self._require_own(relationship)
         links = (each for each in self.twin.relationships if each.name == relationship.name)
-        return {each.target_id: relationship.read(each.properties) for each in links}
+        return {link.target_id: relationship.read(link.properties) for link in links}
 
     def _require_own(self, part: _Part) -> None:
         if not isinstance(self.reported, part.owner):

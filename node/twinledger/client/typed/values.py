@@ -76,7 +76,8 @@ def from_ledger(kind: Any, value: PropertyValue, path: str) -> Any:
     Raises:
         LedgerError: WRONG_CLASS, which names the path but never the value.
     """
-    origin, arguments = get_origin(kind), get_args(kind)
+    origin = get_origin(kind)
+    arguments = get_args(kind)
     if origin is list and isinstance(value, list):
         return [from_ledger(arguments[0], item, f"{path}[{n}]") for n, item in enumerate(value)]
     if origin is dict and isinstance(value, dict):

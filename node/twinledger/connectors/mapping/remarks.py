@@ -17,7 +17,7 @@ def privacy_remark(
     """Readers at the end of a file look as if they were for all of it."""
     if mapping.is_private() or recording.is_private():
         return "; private"
-    is_mixed = any(each.is_private() for each in mappings)
+    is_mixed = any(payload_mapping.is_private() for payload_mapping in mappings)
     return "; no readers, so PUBLIC unless the ledger has it as private" if is_mixed else ""
 
 

@@ -175,10 +175,10 @@ def with_profile_zone[Mapped: PayloadMapping](
     with suppress_codes(Code.CONFIG_INVALID):  # whatever connects with the profile reports that
         zone = Profile.load(ledger.profile).time_zone
     return tuple(
-        each.model_copy(update={"time_zone": zone})
-        if zone and each.time_at and not (each.time_unit or each.time_zone)
-        else each
-        for each in mappings
+        mapping.model_copy(update={"time_zone": zone})
+        if zone and mapping.time_at and not (mapping.time_unit or mapping.time_zone)
+        else mapping
+        for mapping in mappings
     )
 
 
@@ -194,10 +194,10 @@ class RecordingSection(_WithReaders):
 
     def check_properties(self, mappings: Iterable[Destination]) -> None:
         """Raises ValueError if readers apply to the mapping of a property."""
-        for each in mappings:
-            if each.property and (each.is_private() or self.is_private()):
+        for mapping in mappings:
+            if mapping.property and (mapping.is_private() or self.is_private()):
                 raise ValueError(
-                    f"every member would see the property {each.property}; give readers and keep"
+                    f"every member would see the property {mapping.property}; give readers and keep"
                     " only to the mappings of series"
                 )
 

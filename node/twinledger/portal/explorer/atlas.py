@@ -41,7 +41,8 @@ class Town(NamedTuple):
 
 def locality(point: Point) -> str:
     """Returns `near Kassel, Germany` or `40 km west of Kassel, Germany`; empty far from any."""
-    x, y = round(point[0]), round(point[1])
+    x = round(point[0])
+    y = round(point[1])
     cells = (((x + dx) % 360, y + dy) for dx in _CELLS_ASIDE for dy in (-1, 0, 1))
     around = [town for cell in cells for town in _towns_by_cell().get(cell, ())]
     if not around:
@@ -72,7 +73,9 @@ def towns_in(corners: tuple[Point, Point], limit: int) -> list[Town]:
     """Returns the largest towns between a south-western and a north-eastern corner."""
     (west, south), (east, north) = corners
     inside = (
-        it for it in _towns() if west <= it.point[0] <= east and south <= it.point[1] <= north
+        town
+        for town in _towns()
+        if west <= town.point[0] <= east and south <= town.point[1] <= north
     )
     return [*islice(inside, limit)]
 
@@ -96,7 +99,8 @@ def _thinned(steps: list[int], box: _Box, tolerance: float, shift: int) -> Itera
     """Yields the steps of an outline. Points outside the box are moved onto its edge."""
     (west, south, east, north), last = box, None
     for longitude, latitude in zip(accumulate(steps[::2]), accumulate(steps[1::2]), strict=True):
-        x, y = min(max(longitude, west), east), min(max(latitude, south), north)
+        x = min(max(longitude, west), east)
+        y = min(max(latitude, south), north)
         if last is None:
             yield f"{x + shift} {y}"
         elif abs(x - last[0]) + abs(y - last[1]) > tolerance:
@@ -110,7 +114,8 @@ def _thinned(steps: list[int], box: _Box, tolerance: float, shift: int) -> Itera
 def _outlines() -> list[tuple[list[int], _Box]]:
     result = []
     for steps in _read("outlines.json.xz"):
-        xs, ys = [*accumulate(steps[::2])], [*accumulate(steps[1::2])]
+        xs = [*accumulate(steps[::2])]
+        ys = [*accumulate(steps[1::2])]
         result.append((steps, (min(xs), min(ys), max(xs), max(ys))))
     return result
 

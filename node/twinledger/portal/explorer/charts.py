@@ -188,7 +188,9 @@ class TimeChart:
         """
         data = _data(points)
         ends = [each // 1000 if _in_calendar(each) else None for each in span_us or ()]
-        marks: list[object] = [{"xAxis": each // 1000} for each in marks_us if _in_calendar(each)]
+        marks: list[object] = [
+            {"xAxis": mark_us // 1000} for mark_us in marks_us if _in_calendar(mark_us)
+        ]
         if level is not None:
             marks.append({"yAxis": level, "lineStyle": {"type": "dashed"}})
         options = self._chart.options
@@ -210,24 +212,28 @@ class TimeChart:
     ) -> None:
         """Draws reported values. The other arguments are those of `show`."""
         self.show((), span_us=span_us, marks_us=marks_us)
-        options, ranks = self._chart.options, {code: n for n, code in enumerate(drawing.names)}
+        options = self._chart.options
+        ranks = {code: n for n, code in enumerate(drawing.names)}
 
         def height(number: float) -> float:
             return ranks.get(number, _bounded(number))
 
         def dots(extents: Iterable[Extent], size: int, **style: object) -> dict[str, Any]:
             data = [
-                [each.time_us / 1000, height(number), each.tip]
-                for each in extents
-                for number in {each.low, each.high}
-                if _in_calendar(each.time_us)
+                [extent.time_us / 1000, height(number), extent.tip]
+                for extent in extents
+                for number in {extent.low, extent.high}
+                if _in_calendar(extent.time_us)
             ]
             style = {"color": DATA_COLOUR, "opacity": 1, **style}
             return {"type": "scatter", "data": data, "symbolSize": size, "itemStyle": style, "z": 5}
 
-        lows, widths = list[list[object]](), list[list[object]]()
+        lows = list[list[object]]()
+        widths = list[list[object]]()
         for run in drawing.runs:
-            for time_us, low, high, tip in (each for each in run if _in_calendar(each.time_us)):
+            for time_us, low, high, tip in (
+                extent for extent in run if _in_calendar(extent.time_us)
+            ):
                 lows.append([time_us / 1000, height(low), tip])
                 widths.append([time_us / 1000, height(high) - height(low), tip])
             for data in (lows, widths):
@@ -248,7 +254,7 @@ class TimeChart:
         options["yAxis"].update(min=None, max=None)
         if drawing.runs:
             times_us = [drawing.runs[0][0].time_us, drawing.runs[-1][-1].time_us]
-            times_us += [each.time_us for each in drawing.replaced]
+            times_us += [value.time_us for value in drawing.replaced]
             self._annotate(drawing, height, span_us or (min(times_us), max(times_us)))
         options["tooltip"][":formatter"] = _TOOLTIP
         self._name_codes([*drawing.names.values()])
@@ -268,13 +274,15 @@ class TimeChart:
     ) -> None:
         """Adds old values, limits, episodes and custody, and makes room for them."""
         options = self._chart.options
-        own = [height(n) for run in drawing.runs for each in run for n in (each.low, each.high)]
-        limits = [_bounded(n) for each in drawing.limits for _, n, _ in each if n is not None]
-        old = [height(each.number) for each in drawing.replaced]
+        own = [
+            height(n) for run in drawing.runs for extent in run for n in (extent.low, extent.high)
+        ]
+        limits = [_bounded(n) for limit in drawing.limits for _, n, _ in limit if n is not None]
+        old = [height(value.number) for value in drawing.replaced]
         scale = Scale(min(own), max(own)).widened(limits, _FAR_LIMIT).widened(old, _FAR)
         if old:
             options["series"].append(_crosses(drawing.replaced, old, scale, span_us))
-        options["series"] += [_limit(each, scale, span_us) for each in drawing.limits]
+        options["series"] += [_limit(limit, scale, span_us) for limit in drawing.limits]
         pins = [scale.pinned(each) for each in (*limits, *old, *scale)]
         for end, edge, last in (("Min", min(pins), scale.low), ("Max", max(pins), scale.high)):
             options["yAxis"][end.lower()] = None if edge == last else edge
@@ -334,7 +342,7 @@ class Scale(NamedTuple):
     def widened(self, numbers: Iterable[float], sizes: int) -> "Scale":
         """Returns a scale with those numbers that lie at most so many of its sizes away."""
         reach = sizes * max(self.high - self.low, *map(abs, self)) or math.inf
-        near = [each for each in numbers if self.low - reach <= each <= self.high + reach]
+        near = [number for number in numbers if self.low - reach <= number <= self.high + reach]
         return Scale(min([self.low, *near]), max([self.high, *near]))
 
     def pinned(self, number: float) -> float:
@@ -361,11 +369,11 @@ def _crosses(
     named = {heights.index(min(heights)), heights.index(max(heights))}
     data = [
         _cross(
-            *(each, heights[n], scale),
-            is_late=2 * each.time_us > sum(span_us),
+            *(value, heights[n], scale),
+            is_late=2 * value.time_us > sum(span_us),
             named=n in named or len(replaced) <= _LABELS_MAX,
         )
-        for n, each in enumerate(replaced)
+        for n, value in enumerate(replaced)
     ]
     return {
         "type": "scatter",
@@ -381,8 +389,9 @@ def _crosses(
 
 def _limit(steps: Sequence[LimitStep], scale: Scale, span_us: tuple[int, int]) -> dict[str, Any]:
     """Returns a dashed line with its label above its end."""
-    data, end = list[dict[str, Any]](), dict[str, Any]()
-    ends_us = [*(each.time_us for each in steps[1:]), span_us[1]]
+    data = list[dict[str, Any]]()
+    end = dict[str, Any]()
+    ends_us = [*(step.time_us for step in steps[1:]), span_us[1]]
     for (time_us, number, label), end_us in zip(steps, ends_us, strict=True):
         times_us = max(time_us, span_us[0]), min(end_us, span_us[1])
         if times_us[0] <= times_us[1]:
@@ -408,9 +417,9 @@ def _limit(steps: Sequence[LimitStep], scale: Scale, span_us: tuple[int, int]) -
 def _spans(spans: Iterable[Span], span_us: tuple[int, int], script: str) -> dict[str, Any]:
     """Returns a series that a script draws from the parts of spans that lie within the chart."""
     parts = [
-        ([max(each.from_us, span_us[0]) / 1000, min(each.to_us, span_us[1]) / 1000], each.label)
-        for each in spans
-        if each.from_us <= span_us[1] and each.to_us > span_us[0]
+        ([max(span.from_us, span_us[0]) / 1000, min(span.to_us, span_us[1]) / 1000], span.label)
+        for span in spans
+        if span.from_us <= span_us[1] and span.to_us > span_us[0]
     ]
     return {
         "type": "custom",

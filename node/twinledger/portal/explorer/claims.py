@@ -90,7 +90,8 @@ def _units(units_used: Iterable[str]) -> tuple[str, ...]:
 
 def of_value(visit: Visit, twin_id: str, value: Value, model: Vocabulary = PLAIN) -> Claim:
     """Returns the claim that a property or sample had a value, by its author."""
-    name, amount = words.key(value.key), words.exact(value.value, value.unit)
+    name = words.key(value.key)
+    amount = words.exact(value.value, value.unit)
     if model.enum_name(value.key, value.value):
         amount = model.exact(value.key, value.value)
     # The proof has the technical name, so it stands beside the model's.
@@ -134,7 +135,7 @@ def of_link(visit: Visit, link: Link) -> Claim:
 def of_update(visit: Visit, entry: HistoryEntry, subject: str, units_used: Iterable[str]) -> Claim:
     """Returns the claim that an update happened."""
     limits = _units(units_used)
-    if entry.update.kind == "update_twin" and any(each.had_value for each in entry.changes):
+    if entry.update.kind == "update_twin" and any(change.had_value for change in entry.changes):
         limits += ("The values before it, which have their own updates.",)
     stem = f"{entry.update.twin_id}-update-{entry.update.version}"
     return Claim(subject, stem, _by(visit, response_verification.for_update, entry), limits=limits)
@@ -162,7 +163,8 @@ def of_block(visit: Visit, height: int) -> Claim:
 
 def of_transaction(visit: Visit, transaction_id: bytes) -> Claim:
     """Returns the claim that a transaction had its outcome."""
-    short, check = transaction_id.hex()[:8], _by(visit, proving.prove_transaction, transaction_id)
+    short = transaction_id.hex()[:8]
+    check = _by(visit, proving.prove_transaction, transaction_id)
     return Claim(f"Transaction {short}….", f"transaction-{short}", check)
 
 

@@ -69,11 +69,13 @@ class Described(NamedTuple):
 def of_twins(view: View, twin_ids: Sequence[str]) -> dict[str, Described]:
     """Returns the conditions of a page of twins."""
     result = {}
-    for twin_id, it in conditions.of_twins(view, twin_ids).items():
-        model = vocabulary.of_model(view, it.model)
-        alarms = [each.current for each in it.alarms]
-        triggers = {x.rule: trigger(view, x, model) for x in (*alarms, it.closed) if x and x.rule}
-        result[twin_id] = Described(it, model, triggers)
+    for twin_id, condition in conditions.of_twins(view, twin_ids).items():
+        model = vocabulary.of_model(view, condition.model)
+        alarms = [alarm.current for alarm in condition.alarms]
+        triggers = {
+            x.rule: trigger(view, x, model) for x in (*alarms, condition.closed) if x and x.rule
+        }
+        result[twin_id] = Described(condition, model, triggers)
     return result
 
 
@@ -96,11 +98,12 @@ def _clause(node: Node, model: Vocabulary, junction: str) -> str:
     if band := _band(node, model):
         return band
     if node.name in _JUNCTIONS and junction in ("", node.name):
-        parts = [_clause(each, model, node.name) for each in node.arguments]
+        parts = [_clause(argument, model, node.name) for argument in node.arguments]
         return _JUNCTIONS[node.name].join(parts) if all(parts) else ""
     if node.name not in _COMPARISONS or not _is_own(value := node.arguments[0]):
         return ""
-    limit, subject = node.arguments[1], f"{model.name(value.content)} {_COMPARISONS[node.name]}"
+    limit = node.arguments[1]
+    subject = f"{model.name(value.content)} {_COMPARISONS[node.name]}"
     if limit.name == "literal":
         return f"{subject} {model.exact(value.content, limit.content)}"
     return f"{subject} {model.name(limit.content)}" if _is_own(limit) else ""
@@ -108,8 +111,8 @@ def _clause(node: Node, model: Vocabulary, junction: str) -> str:
 
 def _band(node: Node, model: Vocabulary) -> str:
     """Returns `Temperature outside 2 to 8 °C` for `temperature > 8 || temperature < 2`."""
-    sides = {it.name: it.arguments for it in node.arguments}
-    if node.name != "||" or sorted(it.name for it in node.arguments) != ["<", ">"]:
+    sides = {argument.name: argument.arguments for argument in node.arguments}
+    if node.name != "||" or sorted(argument.name for argument in node.arguments) != ["<", ">"]:
         return ""
     (value, low), (other, high) = sides["<"], sides[">"]
     are_numbers = all(it.name == "literal" and words.is_number(it.content) for it in (low, high))
@@ -128,7 +131,7 @@ def headline(it: Described) -> str:
     condition = it.condition
     parts = [f"{it.model.name(x.key)}: {it.model.value(x.key, x.value)}" for x in condition.marks]
     parts += [_REPORTS[condition.report.kind]] if condition.report else []
-    if names := [words.relationship(each.newest.name) for each in condition.alarms]:
+    if names := [words.relationship(alarm.newest.name) for alarm in condition.alarms]:
         parts.append(f"Alarm: {', '.join(names)}{' and more' * condition.has_more}")
     return " · ".join(map(capital, parts)) or _CALM[condition.calm][0]
 
@@ -164,8 +167,8 @@ def _is_corrected_away(alarm: RaisedAlarm, trigger: Trigger) -> bool:
 
 def status(alarm: RaisedAlarm, without: str = "") -> str:
     """Returns ` (still going on, corrected)` or the like, or nothing."""
-    remarks = (it for it in alarm_sentences.status(alarm).split(", ") if it != without)
-    text = ", ".join(_STATUS.get(it, it) for it in remarks)
+    remarks = (part for part in alarm_sentences.status(alarm).split(", ") if part != without)
+    text = ", ".join(_STATUS.get(remark, remark) for remark in remarks)
     return text and f" ({text})"
 
 
@@ -173,7 +176,7 @@ def _alarm_cause(it: Described, group: AlarmGroup) -> str:
     alarm = group.current
     text = cause(alarm, it.triggers.get(alarm.rule or "", Trigger()))
     present = it.condition.leg and it.condition.leg.member
-    if any(each.member != present for each in alarm.custodians):
+    if any(custodian.member != present for custodian in alarm.custodians):
         text += f" {capital(alarm_sentences.custody(alarm))}"
     return text if group.count == 1 else f"{text} {group.count:,} such alarms are open."
 
@@ -181,12 +184,13 @@ def _alarm_cause(it: Described, group: AlarmGroup) -> str:
 def causes(it: Described, *, of_alarms: bool = True) -> Iterator[str]:
     """Yields a sentence for each thing that needs attention, and one for a stale series."""
     condition = it.condition
-    yield from (_alarm_cause(it, each) for each in condition.alarms if of_alarms)
-    raising = {each.current.rule for each in condition.alarms}
+    yield from (_alarm_cause(it, alarm) for alarm in condition.alarms if of_alarms)
+    raising = {alarm.current.rule for alarm in condition.alarms}
     if closed := condition.closed:
         yield f"{cause(closed, it.triggers[closed.rule or ''])} That alarm was closed."
     for mark in (each for each in condition.marks if each.rule not in raising):
-        when, name = words.moment(mark.time_us), it.model.name(mark.key)
+        when = words.moment(mark.time_us)
+        name = it.model.name(mark.key)
         yield f"A rule set {name} on {when}. It stays so until somebody changes it."
     if report := condition.report:
         reason = f": “{report.reason}”." if report.reason else "."
@@ -210,8 +214,8 @@ def next_step(it: Described) -> str:
     """Returns what somebody should do about a troubled twin; nothing for any other."""
     condition = it.condition
     member = condition.leg.member if condition.leg else condition.owner
-    alarms = [each.current for each in condition.alarms]
-    if any(each and each.holds for each in (*alarms, condition.closed)):
+    alarms = [alarm.current for alarm in condition.alarms]
+    if any(alarm and alarm.holds for alarm in (*alarms, condition.closed)):
         return f"have {member} check it now."
     if condition.report:
         return f"ask {member} where it is."
@@ -242,7 +246,8 @@ def entry(it: Described) -> None:
             for each in causes(it):
                 elements.line(each)
             elements.note(f"{holder(it)} Next: {next_step(it)}")
-        address, label = elements.address(f"/twins/{twin_id}"), "Open"
+        address = elements.address(f"/twins/{twin_id}")
+        label = "Open"
         elements.link(label, address, "button", aria_label=f"{label}: {twin_id}")
 
 

@@ -33,20 +33,23 @@ def of_plot(plot: Plot, model: Vocabulary) -> Drawing:
     def extents(readings: Sequence[Reading]) -> list[Extent]:
         return [Extent(r.time_us, r.number, r.number, sentence(chart, r, model)) for r in readings]
 
-    drawn = extents(plot.points) or [_of_bucket(chart, each, model) for each in chart.buckets]
-    runs, longest_us = list[list[Extent]](), _gap_us(plot)
-    for each in drawn:
-        if not runs or (longest_us and each.time_us - runs[-1][-1].time_us > longest_us):
+    drawn = extents(plot.points) or [_of_bucket(chart, bucket, model) for bucket in chart.buckets]
+    runs = list[list[Extent]]()
+    longest_us = _gap_us(plot)
+    for extent in drawn:
+        if not runs or (longest_us and extent.time_us - runs[-1][-1].time_us > longest_us):
             runs.append([])
-        runs[-1].append(each)
-    late = [] if plot.late == _count(chart) else [each for each in plot.marked if each.late]
+        runs[-1].append(extent)
+    late = (
+        [] if plot.late == _count(chart) else [reading for reading in plot.marked if reading.late]
+    )
     if not plot.points:
         late = late[:: len(late) // _HOLLOW_MAX + 1]
     names = {}
     if _has_codes(chart, model):
         codes = {n for e in drawn for n in (e.low, e.high)} | {r.number for r in plot.marked}
         names = {code: shortened(_value(chart, code, model), _NAME_MAX) for code in sorted(codes)}
-    irregular = extents([each for each in plot.marked if each.irregular])
+    irregular = extents([reading for reading in plot.marked if reading.irregular])
     stepped = bool(names) or not is_series(chart.key)
     replaced = [
         OldValue(each.change.time_us, each.old, *_old_words(chart, each, each.old, model))
@@ -58,20 +61,26 @@ def of_plot(plot: Plot, model: Vocabulary) -> Drawing:
 
 def with_backdrop(drawing: Drawing, chart: Chart, backdrop: Backdrop, model: Vocabulary) -> Drawing:
     """Returns a drawing with limits, episodes and custody. Codes have no limits."""
-    spells = [it for page in backdrop.episodes.values() for it in page.items if not it.not_checked]
+    spells = [
+        spell
+        for page in backdrop.episodes.values()
+        for spell in page.items
+        if not spell.not_checked
+    ]
     last_us = drawing.runs[-1][-1].time_us  # a band ends where its last bucket begins
     spans = [
-        (it.is_too_short, Span(min(it.start_us, last_us), it.end_us or INT_MAX)) for it in spells
+        (spell.is_too_short, Span(min(spell.start_us, last_us), spell.end_us or INT_MAX))
+        for spell in spells
     ]
     limits = [] if drawing.names else backdrop.limits
     return drawing._replace(
         limits=[
-            [LimitStep(us, n, _limit_label(each, n or 0, chart, model)) for us, n in each.steps]
-            for each in limits
+            [LimitStep(us, n, _limit_label(limit, n or 0, chart, model)) for us, n in limit.steps]
+            for limit in limits
         ],
         episodes=[span for is_brief, span in spans if not is_brief],
         brief=[span for is_brief, span in spans if is_brief],
-        custody=[Span(*each.period, each.member or "not known") for each in backdrop.tenures],
+        custody=[Span(*tenure.period, tenure.member or "not known") for tenure in backdrop.tenures],
     )
 
 
@@ -92,16 +101,16 @@ def _limit_label(limit: Limit, number: float, chart: Chart, model: Vocabulary) -
 
 def episodes_caption(page: Page[Spell]) -> str:
     """Returns `2 episodes, 50 minutes in all`, and says so if a time was not checked."""
-    spells = [each for each in page.items if not each.not_checked]
-    reasons = sorted({each.not_checked for each in page.items} - {""})
+    spells = [spell for spell in page.items if not spell.not_checked]
+    reasons = sorted({spell.not_checked for spell in page.items} - {""})
     if not spells and (reasons or page.warnings or page.next):
         return "not all of this time was checked" + "".join(f", since {it}" for it in reasons[:1])
     if not spells:
         return "no episode"
     text = "the last " * bool(page.next) + plural(len(spells), "episode")
-    if held_us := sum(each.held_us for each in spells):
+    if held_us := sum(spell.held_us for spell in spells):
         text += f", {sentences.length(held_us)}" + " in all" * (len(spells) > 1)
-    if brief := sum(each.is_too_short for each in spells):
+    if brief := sum(spell.is_too_short for spell in spells):
         text += (
             f" ({brief:,} too short for the rule)" if spells[1:] else " (too short for the rule)"
         )
@@ -110,11 +119,12 @@ def episodes_caption(page: Page[Spell]) -> str:
 
 def corrections_caption(plot: Plot, model: Vocabulary) -> str:
     """Returns `12 corrections by admin (polar), of readings of 8.3 °C to 14.2 °C`."""
-    chart, changes = plot.chart, [each.change for each in plot.replaced]
+    chart = plot.chart
+    changes = [each.change for each in plot.replaced]
     text = plural(chart.corrections, "correction")
     if len(changes) < chart.corrections:
         text += f", the last {len(changes):,}"
-    if authors := sorted({it for each in changes for it in each.origin.authors}):
+    if authors := sorted({author for change in changes for author in change.origin.authors}):
         text += f" by {words.authors(authors)}"
     old = sorted({each.old for each in plot.replaced if each.old is not None})
     if not old or _has_codes(chart, model):
@@ -125,7 +135,8 @@ def corrections_caption(plot: Plot, model: Vocabulary) -> str:
 
 def _old_words(chart: Chart, replaced: Replaced, old: float, model: Vocabulary) -> tuple[str, str]:
     """Returns the label and the tooltip of a value that no longer counts."""
-    was, change = _value(chart, old, model), replaced.change
+    was = _value(chart, old, model)
+    change = replaced.change
     verb = "withdrawn" if change.withdrawn else "corrected"
     when = words.moment(change.origin.block_time_us)
     return f"was {was}", f"{was} for {words.reading_time(change.time_us)} was {verb} {when}"
@@ -139,15 +150,16 @@ def _gap_us(plot: Plot) -> float | None:
     chart = plot.chart
     if not (chart.buckets[1:] and is_series(chart.key)):
         return None
-    times_us = dict.fromkeys(each.time_us for each in plot.points)
+    times_us = dict.fromkeys(point.time_us for point in plot.points)
     pauses_us = [later - earlier for earlier, later in pairwise(times_us)]
     return _GAP * max(chart.every_us, median(pauses_us or [0]))
 
 
 def longest_gap(plot: Plot) -> tuple[int, int] | None:
     """Returns the times between which a series has its longest gap; None if it has none."""
-    buckets, least_us = plot.chart.buckets, _gap_us(plot)
-    pauses = [*pairwise(each.time_us for each in plot.points)] or [
+    buckets = plot.chart.buckets
+    least_us = _gap_us(plot)
+    pauses = [*pairwise(point.time_us for point in plot.points)] or [
         (earlier.to_us, later.from_us) for earlier, later in pairwise(buckets)
     ]
     from_us, to_us = max(pauses, key=lambda each: each[1] - each[0], default=(0, 0))
@@ -166,10 +178,12 @@ def sentence(chart: Chart, reading: Reading, model: Vocabulary) -> str:
 
 def caption(plot: Plot, model: Vocabulary) -> str:
     """Returns how many readings a plot has, how they are drawn, and how many were late."""
-    chart, count = plot.chart, _count(plot.chart)
+    chart = plot.chart
+    count = _count(plot.chart)
     text = plural(count, "reading")
     if not _has_codes(chart, model):
-        low, high = min(b.min for b in chart.buckets), max(b.max for b in chart.buckets)
+        low = min(b.min for b in chart.buckets)
+        high = max(b.max for b in chart.buckets)
         lowest = (
             f"{words.number(low) if chart.unit else words.value(low)} to " if low < high else ""
         )
@@ -192,7 +206,7 @@ def caption(plot: Plot, model: Vocabulary) -> str:
 
 
 def _count(chart: Chart) -> int:
-    return sum(each.count for each in chart.buckets)
+    return sum(bucket.count for bucket in chart.buckets)
 
 
 def _has_codes(chart: Chart, model: Vocabulary) -> bool:

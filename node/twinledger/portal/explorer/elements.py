@@ -108,9 +108,9 @@ def twin_link(twin_id: str, at: str = "", *, retired: bool = False) -> Tag:
 
 def twin_links(twin_ids: Iterable[str]) -> None:
     """Adds the links of several twins, between commas."""
-    for position, each in enumerate(twin_ids):
+    for position, twin_id in enumerate(twin_ids):
         text(", " if position else "")
-        twin_link(each)
+        twin_link(twin_id)
 
 
 def retired_mark() -> Tag:
@@ -335,8 +335,8 @@ def chips(
     buttons: dict[str, Tag] = {}
 
     def press(key: str) -> Any:
-        for other, each in buttons.items():
-            each.set(aria_pressed=other == key)
+        for other, tag in buttons.items():
+            tag.set(aria_pressed=other == key)
         return choose(key)
 
     with Tag("div", "chips", role="group", aria_label=label):

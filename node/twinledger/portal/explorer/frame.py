@@ -25,7 +25,7 @@ from twinledger.portal.web.errors import status_of
 from twinledger.portal.web.principals import can_sign, choices_of, login_of, principal_of
 
 STYLES: Final = "".join(
-    each.read_text(encoding="utf-8") for each in sorted(Path(__file__).parent.glob("*.css"))
+    path.read_text(encoding="utf-8") for path in sorted(Path(__file__).parent.glob("*.css"))
 )
 _PATIENCE_S: Final = 1.0
 """A page that takes longer is sent as far as it is, and says what it is still loading."""
@@ -72,7 +72,7 @@ NAVIGATION: Final = (
     Entry("Rules", "bolt", {"/rules": "Rules"}),
     Entry("Audit", "fact_check", {"/blocks": "Blocks", "/members": "Members"}),
 )
-_PATHS: Final = {title: path for each in NAVIGATION for path, title in each.sections.items()}
+_PATHS: Final = {title: path for entry in NAVIGATION for path, title in entry.sections.items()}
 
 
 class Page(NamedTuple):
@@ -133,7 +133,8 @@ def search_box(content: str = "") -> None:
 async def build(page: Page, request: Request) -> None:
     """Builds a page for a request."""
     viewer_zone.adopt(request)
-    client, visit = ui.context.client, Visit(request)
+    client = ui.context.client
+    visit = Visit(request)
     if client.content.parent_slot:  # Quasar's page would be a second <main>, around the navigation
         client.content.parent_slot.parent.tag = "div"
     ui.add_head_html(f"<style>{STYLES}</style>")
@@ -162,11 +163,11 @@ def _navigation(visit: Visit, current: str) -> Callable[[], Awaitable[None]]:
             count.write((await visit.ask(waiting.find)).count_text)
 
     with Tag("nav", "entries", aria_label="Sections"):
-        for each in NAVIGATION:
-            is_current = current in each.sections.values()
-            link = elements.link(each.title, next(iter(each.sections)))
-            link.set(data_icon=each.icon, aria_current="page" if is_current else None)
-            if each.title == "Inbox":
+        for entry in NAVIGATION:
+            is_current = current in entry.sections.values()
+            link = elements.link(entry.title, next(iter(entry.sections)))
+            link.set(data_icon=entry.icon, aria_current="page" if is_current else None)
+            if entry.title == "Inbox":
                 with link:
                     count = elements.text("", "count")
     return count_waiting
@@ -174,7 +175,8 @@ def _navigation(visit: Visit, current: str) -> Callable[[], Awaitable[None]]:
 
 def _mirror_and_principal(visit: Visit) -> None:
     """Says whose mirror this is, and who is looking."""
-    follower, login = visit.mirror.follower, login_of(visit.request)
+    follower = visit.mirror.follower
+    login = login_of(visit.request)
     with elements.line(classes="whereabouts"):
         with elements.line():
             elements.note(f"Mirror of {follower.identity.partition('/')[0]}")

@@ -42,8 +42,8 @@ def add(visit: Visit, members: Sequence[str]) -> None:
         "": "Anybody's",
         "group_by:custodian": "By custodian",
         "group_by:owner": "By owner of the time",
-        **{f"held_by:{each}": f"While held by {each}" for each in members},
-        **{f"owned_by:{each}": f"While owned by {each}" for each in members},
+        **{f"held_by:{member}": f"While held by {member}" for member in members},
+        **{f"owned_by:{member}": f"While owned by {member}" for member in members},
     }
     given = visit.parameter("during")
     options.setdefault(given, given)  # so that the form tells the truth

@@ -21,7 +21,8 @@ _TOKENS: Final = re.compile(
 
 def pieces(line: str) -> list[tuple[str, str]]:
     """Returns the parts of a printed line, each with `keyword`, `constant` or an empty text."""
-    parts, end = [], 0
+    parts = []
+    end = 0
     for token in _TOKENS.finditer(line):
         if token.lastgroup:
             parts += [(line[end : token.start()], ""), (token[0], token.lastgroup)]

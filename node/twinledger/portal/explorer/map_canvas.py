@@ -61,7 +61,9 @@ def read(
         numbers(colour, plan.twin_ids) if colour else {},
         numbers(width, list(plan.lines)) if width else {},
         maps.positions(view, plan.sources, list(plan.dots), time_us) if plan.moving else None,
-        frozenset((it.twin_id, key) for key in keys for it in among(view, key, plan.twin_ids)),
+        frozenset(
+            (bound.twin_id, key) for key in keys for bound in among(view, key, plan.twin_ids)
+        ),
     )
 
 
@@ -108,7 +110,7 @@ def background(_view: View, plan: Map) -> Background | None:
         return (x - aside, y - reach), (x + aside, y + reach)
 
     reach = _SURROUNDINGS * size
-    towns = (it for part in (0.6 * size, reach) for it in atlas.towns_in(around(part), _TOWNS))
+    towns = (town for part in (0.6 * size, reach) for town in atlas.towns_in(around(part), _TOWNS))
     outlines = atlas.outlines_in(around(reach), min(size / _DETAILS, _COARSEST))
     return Background(outlines, tuple(dict.fromkeys(towns)), reach)
 
@@ -136,7 +138,9 @@ class MapCanvas(Element, component="map_canvas.js"):
     ) -> None:
         """Adds it. Whatever is painted or encircled before `on_ready` is called may be lost."""
         super().__init__()
-        self._plan, self._ids, self._on_choice = plan, plan.twin_ids, on_choice
+        self._plan = plan
+        self._ids = plan.twin_ids
+        self._on_choice = on_choice
         self._models = models
         self._numbers = numbers = {twin: number for number, twin in enumerate(self._ids)}
         self._middle, self._squeeze, sides = _frame(plan)
@@ -161,7 +165,7 @@ class MapCanvas(Element, component="map_canvas.js"):
                 "outlines": land.outlines,
                 "origin": self._project((0, 0)),
                 "step": [self._squeeze / 100 / self._length, -1 / 100 / self._length],
-                "towns": [[each.name, self._project(each.point)] for each in land.towns],
+                "towns": [[town.name, self._project(town.point)] for town in land.towns],
                 "reach": land.reach / self._length,
                 "km": self._length * atlas.KM_PER_DEGREE,
                 "credit": atlas.CREDIT,
@@ -174,7 +178,9 @@ class MapCanvas(Element, component="map_canvas.js"):
 
     def paint(self, reading: Reading, colour: Scale | None, width: Scale | None) -> None:
         """Shows the numbers of one time."""
-        colours, widths, labels = {}, {}, {}
+        colours = {}
+        widths = {}
+        labels = {}
         if width:
             widths = {twin: round(width.strength(n), 3) for twin, n in reading.width.items()}
             labels = self.labels(width, reading.width)
@@ -200,14 +206,26 @@ class MapCanvas(Element, component="map_canvas.js"):
     def flag(self, **layers: Iterable[str]) -> None:
         """Marks the twins that are `troubled` or whose condition is `unknown`, and no others."""
         for name, ids in layers.items():
-            self.overlay(**{name: [self._numbers[it] for it in ids if it in self._numbers]})
+            self.overlay(
+                **{
+                    name: [
+                        self._numbers[identifier]
+                        for identifier in ids
+                        if identifier in self._numbers
+                    ]
+                }
+            )
 
     def trace(self, route: Route | None, until_us: int | None = None) -> None:
         """Draws a route up to a time, in place of any other."""
         is_alike = route and self._plan.sources and route.source.geographic == self._plan.geographic
         stretches = [
-            [self._project(it.point) for it in each if until_us is None or it.time_us <= until_us]
-            for each in (route.stretches if route and is_alike and route.is_moving else ())
+            [
+                self._project(fix.point)
+                for fix in stretch
+                if until_us is None or fix.time_us <= until_us
+            ]
+            for stretch in (route.stretches if route and is_alike and route.is_moving else ())
         ]
         self.overlay(route=stretches)
 
@@ -219,7 +237,8 @@ class MapCanvas(Element, component="map_canvas.js"):
 
     def _project(self, point: Point) -> Point:
         """Returns a position around (0, 0) in a picture of size 1, with y downwards."""
-        x, y = (point[0] - self._middle[0]) * self._squeeze, self._middle[1] - point[1]
+        x = (point[0] - self._middle[0]) * self._squeeze
+        y = self._middle[1] - point[1]
         return round(x / self._length, 7), round(y / self._length, 7)
 
     def _projected(self, positions: Mapping[str, Point]) -> list[Point | None]:

@@ -77,7 +77,7 @@ class Update(NamedTuple):
     def time_us(self) -> int:
         """The time that it states, or that of its latest sample."""
         stated_us = self.entry.update.origin.effective_time_us
-        return max((each.latest_us for each in self.readings), default=stated_us)
+        return max((readings.latest_us for readings in self.readings), default=stated_us)
 
 
 def described(view: View, entries: Iterable[HistoryEntry]) -> list[Update]:

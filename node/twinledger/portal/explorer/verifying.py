@@ -19,7 +19,8 @@ from twinledger.system.files import html_verifier
 
 def button(visit: Visit, claim: Claim, label: str = "", classes: str = "button") -> Tag:
     """Adds a button that checks a claim in a dialog. Without a label it is a small shield."""
-    title, action = label or "Verify", partial(_open, visit, claim)
+    title = label or "Verify"
+    action = partial(_open, visit, claim)
     names = {"aria_label": f"{title}: {claim.subject}", "title": title}
     return elements.button(label, action, classes if label else "button shield", **names)
 
@@ -80,7 +81,8 @@ def _failure(claim: Claim, error: LedgerError) -> None:
 
 
 def _proven(visit: Visit, claim: Claim, checked: Checked) -> None:
-    proven, checked = checked.proof.proven, checked.with_own_gaps()
+    proven = checked.proof.proven
+    checked = checked.with_own_gaps()
     Tag("h2", *(("attention", "Proven in part") if checked.gap else ("name", "Proven")))
     before, stressed, after = claim.subject.rpartition(claim.stressed or claim.subject)
     if checked.gap:  # so the page's own sentence must not stand here
@@ -110,7 +112,8 @@ def _proven(visit: Visit, claim: Claim, checked: Checked) -> None:
     _own_check(checked.proof)
     if proven.overview != proven.summary:
         elements.note("The file proves more than is visible here; the verifier shows all.")
-    name, raw = file_name(claim.file_stem, "proof"), checked.proof.raw
+    name = file_name(claim.file_stem, "proof")
+    raw = checked.proof.raw
     with elements.line():
         elements.button("Save as file", lambda: visit.download(raw, name))
 

@@ -62,7 +62,8 @@ class Visit:
         self.mirror = mirror_of(request)
         self.parameters = dict(request.query_params)
         self.is_staff = self.identity == self.mirror.follower.identity
-        self.overlay, self.confirmation = Tag("div"), Tag("div")
+        self.overlay = Tag("div")
+        self.confirmation = Tag("div")
         self._client = ui.context.client
         self._ages: list[tuple[Tag, int]] = []
         self._live: list[Callable[[], Awaitable[object]]] = [self._look_for_loss]
@@ -129,7 +130,8 @@ class Visit:
 
     def log(self, action: str, **fields: object) -> None:
         """Logs an access through the open page, which its address does not show."""
-        scope, principal = self.request.scope, principal_of(self.request)
+        scope = self.request.scope
+        principal = principal_of(self.request)
         who = {"account": principal.account, "identity": principal.identity}
         where = {"address": access_log.address_in(scope), "path": scope["path"][:300]}
         access_log.record(action, **who, **where, **fields)
@@ -207,7 +209,7 @@ class Visit:
         return progress.height, progress.history_height, progress.phase, node, lake, alarms
 
     async def _tick(self) -> None:
-        self._ages = [each for each in self._ages if not each[0].is_deleted]
+        self._ages = [age for age in self._ages if not age[0].is_deleted]
         for element, time_us in self._ages:
             element.write(words.age(time_us, words.now_us()))
         began = time.monotonic()
@@ -233,12 +235,12 @@ def _readable_bindings(
     twin_ids = defaultdict[str, list[str]](list)
     for twin_id, key in series:
         twin_ids[key].append(twin_id)
-    private = (it for key, ids in twin_ids.items() for it in bindings.among(view, key, ids))
+    private = (bound for key, ids in twin_ids.items() for bound in bindings.among(view, key, ids))
     return {
-        (each.twin_id, each.key): {
-            (it, expired(each.bindings[it].collection)) for it in each.readable
+        (bound.twin_id, bound.key): {
+            (it, expired(bound.bindings[it].collection)) for it in bound.readable
         }
-        for each in private
+        for bound in private
     }
 
 

@@ -93,7 +93,7 @@ class Vocabulary:
     def choices(self, key: str) -> list[str]:
         """Returns the first values of an enum as `exact` does; none for any other type."""
         values = schema_at(self.parts, _path(key)).enum.values
-        first = [self.exact(key, from_message(each.value)) for each in values[:_CHOICES_MAX]]
+        first = [self.exact(key, from_message(value.value)) for value in values[:_CHOICES_MAX]]
         return [*first, "…"] if len(values) > _CHOICES_MAX else first
 
     def is_enum(self, key: str) -> bool:
@@ -124,12 +124,12 @@ PLAIN: Final = Vocabulary()
 
 
 def _enum_name(schema: ComplexSchema, content: CanonicalValue) -> str:
-    for each in schema.enum.values:
-        if each.value.HasField("int_value"):
-            if type(content) is int and content == each.value.int_value:
-                return plain_label(each.labels.display_name) or each.name
-        elif content == each.value.string_value:
-            return plain_label(each.labels.display_name)
+    for value in schema.enum.values:
+        if value.value.HasField("int_value"):
+            if type(content) is int and content == value.value.int_value:
+                return plain_label(value.labels.display_name) or value.name
+        elif content == value.value.string_value:
+            return plain_label(value.labels.display_name)
     return ""
 
 
@@ -146,12 +146,15 @@ def of_model(view: View, model_id: str) -> Vocabulary:
 
 def of_models(view: View, model_ids: Iterable[str]) -> dict[str, Vocabulary]:
     """Returns the words of several models, by id."""
-    return {each: of_model(view, each) for each in set(model_ids)}
+    return {model_id: of_model(view, model_id) for model_id in set(model_ids)}
 
 
 def kinds(view: View, model_ids: Iterable[str]) -> dict[str, str]:
     """Returns the `kind` of several models by id, without reading those that they extend."""
-    return {each: models_of(view).label(each) or words.model(each) for each in set(model_ids)}
+    return {
+        model_id: models_of(view).label(model_id) or words.model(model_id)
+        for model_id in set(model_ids)
+    }
 
 
 def of_twin(view: View, twin_id: str) -> Vocabulary:

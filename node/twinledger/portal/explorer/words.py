@@ -150,7 +150,7 @@ def without_versions(sentence: str) -> str:
 
 def authors(identities: Sequence[str]) -> str:
     """Returns `gateway-29 (utility)` or `rule acme/service@2`; of many authors the first few."""
-    named = [_author(each) for each in identities[:_NAMED_MAX]]
+    named = [_author(identity) for identity in identities[:_NAMED_MAX]]
     if len(identities) > _NAMED_MAX:
         named.append(plural(len(identities) - _NAMED_MAX, "other"))
     return phrases.listing(named)
@@ -179,7 +179,8 @@ def age(time_us: int, present_us: int) -> str:
 
 def day(time_us: int, beside_us: int | None = None) -> str:
     """Returns `2 Jun`, with the year unless it is this one, and that of a time beside it too."""
-    date, today = viewer_zone.local(time_us), datetime.now(viewer_zone.current())
+    date = viewer_zone.local(time_us)
+    today = datetime.now(viewer_zone.current())
     if date is None:
         return "beyond the calendar"
     other = date if beside_us is None else viewer_zone.local(beside_us) or date

@@ -185,7 +185,8 @@ async def _free_id(ledger: Ledger) -> str:
 
 async def _model_of_choice(ledger: Ledger) -> tuple[str, list[Operation]]:
     """Returns a free label, or else a model of the company with the operation that registers it."""
-    consortium, company = (await ledger.consortium()).consortium, company_of(ledger)
+    consortium = (await ledger.consortium()).consortium
+    company = company_of(ledger)
     if not consortium.rules.require_models:
         return _MODEL, []
     granted = (namespace for namespace, holder in consortium.namespaces if holder == company)

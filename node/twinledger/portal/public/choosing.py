@@ -107,7 +107,7 @@ def choose(
     """
     model = model_named(view, name)
     existing = _existing_keys(view, model)
-    keys = dict.fromkeys(_value_key(view, model, each, existing) for each in values)
+    keys = dict.fromkeys(_value_key(view, model, value, existing) for value in values)
     for key in keys:
         own = _of_own_twins(view, model, _TWINS.twin_id, _TWINS.twin_id)
         if twin_id := view.scalar(own.where(is_private(view, _TWINS.twin_id, key)).limit(1)):
@@ -142,7 +142,8 @@ def model_named(view: View, name: str) -> str:
 
 def reach(view: View, settings: PublicSettings, publication: Publication) -> Reach:
     """Returns what a publication makes public under these settings."""
-    model, published = publication.model, {each.model for each in settings.publications}
+    model = publication.model
+    published = {each.model for each in settings.publications}
 
     def count(table: Table, *conditions: ColumnElement[bool]) -> int:
         twins = func.count(table.c.twin_id.distinct())
@@ -150,10 +151,12 @@ def reach(view: View, settings: PublicSettings, publication: Publication) -> Rea
         return int(view.scalar(rows.where(_TWINS.twin_id.not_in(sorted(settings.withdrawn)))))
 
     def value(key: str) -> PublishedValue:
-        path, table = key.partition("/")[2], schema.properties
+        path = key.partition("/")[2]
+        table = schema.properties
         is_it: ColumnElement[bool] = (table.c.section == "reported") & (table.c.path == path)
         if key.startswith(_SERIES):
-            table, is_it = schema.series, schema.series.c.name == path
+            table = schema.series
+            is_it = schema.series.c.name == path
             is_it &= ~is_private(view, table.c.twin_id, key)
         return PublishedValue(
             key,
@@ -163,19 +166,21 @@ def reach(view: View, settings: PublicSettings, publication: Publication) -> Rea
             other_form=count(schema.properties, in_other_form(key)),
         )
 
-    part_models = {it for parts in publication.parts for it in _part_models(view, model, parts)}
+    part_models = {
+        part_model for parts in publication.parts for part_model in _part_models(view, model, parts)
+    }
     families = schema.model_families.c
     relatives = select(families.model_id).where(families.family == model.partition(";")[0])
     unpublished = sorted(set(view.connection.scalars(relatives)) & _own_models(view) - published)
     own_count = select(func.count()).where(_TWINS.owner == view.reader.member)
     on_labels = choice_of(view, view.reader.member).publication(model)
     examples = own_twins(view, settings, model, "", _EXAMPLES)
-    marks = [keys_set_with_alarms(view, view.twin(it)) for it in examples] or [set()]
+    marks = [keys_set_with_alarms(view, view.twin(example)) for example in examples] or [set()]
     return Reach(
         model,
         count(schema.twins),
         tuple(map(value, publication.values)),
-        tuple(each.model_dump() for each in publication.parts),
+        tuple(relationship.model_dump() for relationship in publication.parts),
         tuple(sorted(part_models - published)),
         tuple(unpublished),
         twins_of_relatives=view.scalar(own_count.where(_TWINS.model.in_(unpublished))),
@@ -231,7 +236,7 @@ def _value_key(view: View, model: str, typed: str, existing: Collection[str]) ->
     keys = [f"{each}{path}" for each in ([prefix] if prefix else VALUE_PREFIXES)]
     if prefix != _SERIES:
         _refuse_private(view, model, path)
-    present = [each for each in keys if each in existing]
+    present = [key for key in keys if key in existing]
     if not present:
         _refuse_other_form(path, keys[0], existing)
     if compiled := load_model(view.state, model):
@@ -299,7 +304,8 @@ def _relationship_names(view: View, model: str, *, incoming: bool) -> set[str]:
 
 
 def _part_models(view: View, model: str, parts: PartRelationship) -> set[str]:
-    links, part = schema.relationships.c, schema.twins.alias("part").c
+    links = schema.relationships.c
+    part = schema.twins.alias("part").c
     own_end, other_end = (links.source_id, links.target_id)[:: -1 if parts.incoming else 1]
     models = _of_own_twins(view, model, own_end, part.model).where(
         links.name == parts.name, part.twin_id == other_end, part.owner == view.reader.member

@@ -154,7 +154,7 @@ class PublicContent:
         """Returns exactly the twins and the leaves that its proof has."""
         leaves: dict[TwinRecord, set[TwinLeaf | None]] = {}
         for twin in (self.twin, *(part.twin for part in self.parts)):
-            leaves.setdefault(twin.record, set()).update(each.leaf for each in twin.values)
+            leaves.setdefault(twin.record, set()).update(value.leaf for value in twin.values)
         for part in self.parts:
             source = part.twin if part.relationship.incoming else self.twin
             leaves[source.record].add(part.leaf)
@@ -183,11 +183,10 @@ def public_content(
         return Blank(twin_id)
     blocks = schema.blocks.c
     raw_header = view.scalar(select(blocks.header).where(blocks.height == view.newest_height))
-    header, reader = (
-        BlockHeader.decode(raw_header),
-        _Reader(view, settings, selection, record.owner),
-    )
-    twin, parts = reader.own_twin(record, publication), list[PublicPart]()
+    header = BlockHeader.decode(raw_header)
+    reader = _Reader(view, settings, selection, record.owner)
+    twin = reader.own_twin(record, publication)
+    parts = list[PublicPart]()
     for part in reader.parts(twin_id, publication):
         if reader.spent_bytes > BUDGET_BYTES:
             return PublicContent(header, twin, tuple(parts), more_parts=True)
@@ -205,7 +204,7 @@ def has_page(view: View, settings: PublicSettings, twin: TwinRecord) -> bool:
         return True
     if twin.twin_id in settings.withdrawn or twin.model in settings.withdrawn_models:
         return False
-    published = [each.model for each in settings.publications]
+    published = [publication.model for publication in settings.publications]
     if view.history_from:  # its former owners and models may be unknown, but its code was right
         families = {each.partition(";")[0] for each in published}
         return twin.model.partition(";")[0] in families or not settings.has_old_labels
@@ -225,13 +224,14 @@ def _has_had(view: View, twin: TwinRecord, key: str, values: list[str]) -> bool:
 def keys_set_with_alarms(view: View, twin: TwinRecord) -> set[str]:
     """Returns the keys that a twin's rules set when they raise an alarm."""
     rules = map(definitions(view), binding_rules(view.state, twin))
-    return {key for each in rules for key in marks.keys_of(each)}
+    return {key for rule in rules for key in marks.keys_of(rule)}
 
 
 def in_other_form(key: str) -> ColumnElement[bool]:
     """Returns the condition for the properties that are fields of a value, or that hold it."""
     properties, (section, *steps) = schema.properties.c, key.split("/")
-    path, above = "/".join(steps), ["/".join(steps[:end]) for end in range(1, len(steps))]
+    path = "/".join(steps)
+    above = ["/".join(steps[:end]) for end in range(1, len(steps))]
     is_related = is_below(properties.path, path) | properties.path.in_(above)
     return (properties.section == section) & is_related
 
@@ -247,13 +247,17 @@ class _Reader:
     def __init__(
         self, view: View, settings: PublicSettings, selection: Selection, owner: str
     ) -> None:
-        self._view, self._settings, self._selection, self._owner = view, settings, selection, owner
+        self._view = view
+        self._settings = settings
+        self._selection = selection
+        self._owner = owner
         self.spent_bytes = 0
 
     def own_twin(self, record: TwinRecord, publication: Publication) -> PublicTwin:
         """Returns the page's twin. Each of its values has a row, even if it does not fit."""
         self.spent_bytes += sum(map(_row_bytes, publication.values))
-        values, set_with_alarms = [], keys_set_with_alarms(self._view, record)
+        values = []
+        set_with_alarms = keys_set_with_alarms(self._view, record)
         for key in publication.values:
             value = self._judged(self._value(record.twin_id, key), publication)
             if value.leaf and self.spent_bytes + _value_bytes(value) > BUDGET_BYTES:
@@ -267,7 +271,7 @@ class _Reader:
             is_trouble = value.status is Status.RECORDED and not _is_among(value.value, normal)
             return replace(value, is_condition=True, is_trouble=is_trouble)
         rules = filter(is_rule_version, value.origin.authors if value.origin else ())
-        is_trouble = any(marks.is_mark(self._view, each, value.key) for each in rules)
+        is_trouble = any(marks.is_mark(self._view, rule, value.key) for rule in rules)
         return replace(value, is_condition=is_trouble, is_trouble=is_trouble)
 
     def parts(self, twin_id: TwinId, publication: Publication) -> Iterator[PublicPart]:
@@ -285,18 +289,23 @@ class _Reader:
 
     def _part(self, record: TwinRecord, publication: Publication) -> PublicTwin:
         """Returns a part with its first few values. Those that are trouble come first."""
-        marked = {it.key for it in marks.of_twins(self._view, [record.twin_id])[record.twin_id]}
-        stated = [it for it in publication.values if it in marked or publication.normal_values(it)]
+        marked = {mark.key for mark in marks.of_twins(self._view, [record.twin_id])[record.twin_id]}
+        stated = [
+            value
+            for value in publication.values
+            if value in marked or publication.normal_values(value)
+        ]
         wanted = dict.fromkeys([*stated, *publication.values[:VALUES_OF_PART_MAX]])
         judged = (self._judged(self._value(record.twin_id, key), publication) for key in wanted)
-        values = sorted(judged, key=lambda it: not it.is_trouble)[:VALUES_OF_PART_MAX]
-        keys = [it.key for it in values]
+        values = sorted(judged, key=lambda value: not value.is_trouble)[:VALUES_OF_PART_MAX]
+        keys = [value.key for value in values]
         self.spent_bytes += sum(map(_row_bytes, keys)) + sum(map(_value_bytes, values))
         return self._twin(record, values, len(publication.values) - len(keys))
 
     def _twin(self, record: TwinRecord, values: list[PublicValue], more: int) -> PublicTwin:
         models = models_of(self._view)
-        model, declared = models[record.model], models.parts(record.model)
+        model = models[record.model]
+        declared = models.parts(record.model)
         return PublicTwin(record, tuple(values), more, model, declared)
 
     def _related(self, twin_id: TwinId, relationship: PartRelationship) -> list[TwinId]:
@@ -305,7 +314,7 @@ class _Reader:
         near, far = links.source_id, links.target_id
         if relationship.incoming:
             near, far = far, near
-        models = [each.model for each in self._selection.publications]
+        models = [publication.model for publication in self._selection.publications]
         candidate = select(twins.twin_id).where(
             twins.twin_id == far, twins.owner == self._owner, twins.model.in_(models)
         )
@@ -347,7 +356,7 @@ def _is_among(value: CanonicalValue, texts: list[str]) -> bool:
     if isinstance(value, str):
         return value in texts
     own = json.dumps(value_to_json(value))
-    return own.removesuffix(".0") in (each.removesuffix(".0") for each in texts)
+    return own.removesuffix(".0") in (text.removesuffix(".0") for text in texts)
 
 
 def _row_bytes(key: str) -> int:

@@ -73,7 +73,7 @@ def _twin(words: Words, settings: PublicSettings) -> dict[str, Any]:
         "owner": record.owner,
         "retired": record.retired,
         "successor": record.successor_id,
-        "values": [_value(words, each) for each in words.twin.values],
+        "values": [_value(words, value) for value in words.twin.values],
     }
 
 

@@ -118,12 +118,10 @@ class Editions:
         now_us: Callable[[], int],
     ) -> None:
         """`identity` is the mirror's."""
-        self._database, self._identity, self._prove, self._now_us = (
-            database,
-            identity,
-            prove,
-            now_us,
-        )
+        self._database = database
+        self._identity = identity
+        self._prove = prove
+        self._now_us = now_us
         self.confirmed = (0, 0)
         self._settings: PublicSettings | None = None
         self._editions: FIFOCache[TwinId, tuple[int, Edition | Blank | None]] = FIFOCache(
@@ -175,7 +173,9 @@ class Editions:
         """Begins to fetch an edition's proof if its values may change soon, and there is room."""
         ticket, content = edition.ticket, edition.content
         twins = (content.twin, *(part.twin for part in content.parts))
-        written_us = (it.origin.block_time_us for twin in twins for it in twin.values if it.origin)
+        written_us = (
+            value.origin.block_time_us for twin in twins for value in twin.values if value.origin
+        )
         is_lively = max(written_us, default=0) > edition.read_at_us - TICKET_US
         has_room = visitor not in self._early and len(self._early) < _EARLY_FETCHES_MAX
         if ticket.proof is None and is_lively and has_room:
@@ -189,7 +189,8 @@ class Editions:
         Raises:
             LedgerError: OVERLOADED, PROOF_DIFFERS, or the node's error.
         """
-        newest, earlier = edition.ticket, self._ticket(token)
+        newest = edition.ticket
+        earlier = self._ticket(token)
         if (
             earlier is not None
             and earlier.twin_id == newest.twin_id
@@ -215,7 +216,8 @@ class Editions:
     def _edit(
         self, content: PublicContent, settings: PublicSettings, confirmed: tuple[int, int]
     ) -> Edition:
-        now_us, header = self._now_us(), content.header
+        now_us = self._now_us()
+        header = content.header
         _, previous = self._editions.get(content.twin.record.twin_id, (0, None))
         ticket = previous.ticket if isinstance(previous, Edition) else None
         if (
@@ -234,7 +236,8 @@ class Editions:
         return self._fetched.get(token) or self._tickets.get(token)
 
     def _issue(self, content: PublicContent) -> Ticket:
-        token, twin_id = secrets.token_hex(16), content.twin.record.twin_id
+        token = secrets.token_hex(16)
+        twin_id = content.twin.record.twin_id
         ticket = Ticket(token, twin_id, content.header, content.disclosed(), self._now_us())
         self._tickets[token] = ticket
         return ticket
@@ -282,7 +285,7 @@ def _require_promised(raw: bytes, ticket: Ticket) -> None:
     if isinstance(claim, PartsClaim) and claim.block.header == ticket.header.encode():
         proven = {
             TwinRecord.decode(TwinId(twin.id), twin.record): frozenset(
-                TwinLeaf(each.leaf.key, each.leaf.salt, each.leaf.record) for each in twin.leaves
+                TwinLeaf(leaf.leaf.key, leaf.leaf.salt, leaf.leaf.record) for leaf in twin.leaves
             )
             for twin in claim.twins
         }

@@ -66,8 +66,10 @@ def choice_of(view: View, member: str) -> LabelChoice:
     leaf = _property(view, twin_id) if twin_id else None
     if leaf is None:
         return LabelChoice()
-    authors = (find_identity(view.state, each) for each in leaf.origin.authors)
-    is_signed = any(it and it.member == member and it.role is Role.ADMIN for it in authors)
+    authors = (find_identity(view.state, author) for author in leaf.origin.authors)
+    is_signed = any(
+        author and author.member == member and author.role is Role.ADMIN for author in authors
+    )
     return LabelChoice.parse(leaf.value) if is_signed else LabelChoice()
 
 

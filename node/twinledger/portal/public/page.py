@@ -69,9 +69,9 @@ def _element(tag: str, /, *children: str | None, **attributes: str | None) -> _H
         if text is not None
     )
     inner = "".join(
-        each if isinstance(each, _Html) else html.escape(each, quote=False)
-        for each in children
-        if each is not None
+        child if isinstance(child, _Html) else html.escape(child, quote=False)
+        for child in children
+        if child is not None
     )
     return _Html(f"<{name}{start}>" + ("" if name == "input" else f"{inner}</{name}>"))
 
@@ -96,8 +96,8 @@ def render(edition: Edition, languages: tuple[str, ...]) -> str:
     """Returns a twin's page, with labels in the first of some languages that its model has."""
     words = Words(edition.content.twin, languages)
     twin_id = words.twin.record.twin_id
-    twins = (words.twin, *(each.twin for each in edition.content.parts))
-    is_troubled = any(each.is_trouble for twin in twins for each in twin.values)
+    twins = (words.twin, *(part.twin for part in edition.content.parts))
+    is_troubled = any(value.is_trouble for twin in twins for value in twin.values)
     values = _element("section.card", _values(words), _origins(words))
     condition = _condition(edition, words, is_troubled=is_troubled)
     blocks = _header(edition, words), condition, values if words.twin.values else None
@@ -194,23 +194,31 @@ def _header(edition: Edition, words: Words) -> _Html:
 
 def _condition(edition: Edition, words: Words, *, is_troubled: bool) -> _Html:
     """Returns the box with the published values that say how the twin and its parts are."""
-    stated = [each for each in words.twin.values if each.is_condition]
-    own = [each for each in stated if each.is_trouble or not is_troubled]
-    lines = [_stated(words, each) for each in own]
-    parts = [it.twin for it in edition.content.parts if any(x.is_trouble for x in it.twin.values)]
+    stated = [value for value in words.twin.values if value.is_condition]
+    own = [value for value in stated if value.is_trouble or not is_troubled]
+    lines = [_stated(words, value) for value in own]
+    parts = [
+        public_part.twin
+        for public_part in edition.content.parts
+        if any(x.is_trouble for x in public_part.twin.values)
+    ]
     for part in parts[:_TROUBLED_PARTS_MAX]:
         of_part = Words(part, words.languages)
         name = _element("p", f"Its part {of_part.kind} {of_part.name}")
-        values = (_stated(of_part, each) for each in part.values if each.is_trouble)
+        values = (_stated(of_part, value) for value in part.values if value.is_trouble)
         lines.append(_element("div", name, *values, data_twin=part.record.twin_id))
     if more := len(parts[_TROUBLED_PARTS_MAX:]):
         lines.append(_element("p", f"And {phrases.plural(more, 'more part')}, listed below."))
     if is_cut := edition.content.more_parts:
         lines.append(_element("p", "It has more parts than fit here. Their condition is unknown."))
     if is_troubled:
-        tone, title, advice = "trouble", "Needs attention", "Ask its owner before you use it."
-    elif any(each.status is Status.RECORDED for each in stated):
-        tone, title, advice = "unknown" if is_cut else "stated", "Condition", None
+        tone = "trouble"
+        title = "Needs attention"
+        advice = "Ask its owner before you use it."
+    elif any(value.status is Status.RECORDED for value in stated):
+        tone = "unknown" if is_cut else "stated"
+        title = "Condition"
+        advice = None
     else:
         tone, title = "unknown", "Condition unknown"
         advice = "Its owner has published no value as its condition. Ask whether it is fit for use."
@@ -267,13 +275,15 @@ def _marked(key: str, text: Text, at: str | None = None) -> _Html:
 
 def _values(words: Words) -> _Html:
     rows = []
-    for each in words.twin.values:
-        label = _element("dt", words.label(each.key))
-        if each.status is Status.RECORDED:
-            tag = "div.trouble" if each.is_trouble else "div"
-            rows.append(_element(tag, label, _value(words, each.key, each.value), _sampled(each)))
+    for value in words.twin.values:
+        label = _element("dt", words.label(value.key))
+        if value.status is Status.RECORDED:
+            tag = "div.trouble" if value.is_trouble else "div"
+            rows.append(
+                _element(tag, label, _value(words, value.key, value.value), _sampled(value))
+            )
         else:
-            rows.append(_element("div", label, _element("dd.missing", MISSING[each.status])))
+            rows.append(_element("div", label, _element("dd.missing", MISSING[value.status])))
     return _element("dl", *rows)
 
 
@@ -297,9 +307,11 @@ def _value(words: Words, key: str, value: CanonicalValue) -> _Html:
 
 def _origins(words: Words) -> _Html | None:
     lines = [
-        _element("p.note", _element("b", words.label(each.key)), "\n", *_origin(each, each.origin))
-        for each in words.twin.values
-        if each.origin
+        _element(
+            "p.note", _element("b", words.label(value.key)), "\n", *_origin(value, value.origin)
+        )
+        for value in words.twin.values
+        if value.origin
     ]
     return _folded("When and by whom", *lines) if lines else None
 
@@ -334,15 +346,17 @@ def _parts(edition: Edition, words: Words) -> Iterator[_Html]:
             heading = (
                 f"{Words(parts[0].twin, words.languages).relationship(relationship.name)} this"
             )
-        cards = [_part(edition, each, words.languages) for each in parts]
+        cards = [_part(edition, public_part, words.languages) for public_part in parts]
         yield _element("section", _element("h2", heading), _element("div.parts", *cards))
     if content.more_parts:
         yield _element("p.warning", "It has more published parts than fit on this page.")
 
 
 def _part(edition: Edition, part: PublicPart, languages: tuple[str, ...]) -> _Html:
-    words, own_id = Words(part.twin, languages), edition.content.twin.record.twin_id
-    part_id, notes = part.twin.record.twin_id, []
+    words = Words(part.twin, languages)
+    own_id = edition.content.twin.record.twin_id
+    part_id = part.twin.record.twin_id
+    notes = []
     name = _element("bdi", words.name, data_field="id")
     if part.leaf is None:
         notes.append(_element("p.note", "Verify covers its values, but not that it belongs here."))

@@ -30,7 +30,8 @@ _RETRY_S: Final = 2.0
 
 class _Server:
     def __init__(self, channel: Channel, start: Mapping[str, Any], database: Database) -> None:
-        self._channel, self._path = channel, Path(start["folder"]) / settings.FILE_NAME
+        self._channel = channel
+        self._path = Path(start["folder"]) / settings.FILE_NAME
         self._owner = start["chain_id"], member_of(start["identity"])
         clock = LedgerClock(Path(start["folder"]))
         self._editions = Editions(database, start["identity"], self._prove, clock.now_us)
@@ -108,7 +109,7 @@ async def _run(mirror: socket.socket) -> None:
         with closing(Database.open(start["database"])) as database:
             public = _Server(channel, start, database)
             parts = [public.listen_to_mirror(), public.keep_serving()]
-            tasks = [asyncio.create_task(each) for each in parts]
+            tasks = [asyncio.create_task(part) for part in parts]
             ended, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             ended.pop().result()
             os._exit(0)  # it has nothing to save, and the next mirror needs the port at once

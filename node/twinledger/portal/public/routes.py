@@ -118,7 +118,8 @@ class _Site:
         return await self._route(request, visitor)
 
     async def _route(self, request: Request, visitor: str) -> Response:
-        path, settings = request.scope["path"], self._editions.settings
+        path = request.scope["path"]
+        settings = self._editions.settings
         if settings is None:
             return _refuse(request, _NOT_FOUND)
         # A proxy may have taken the prefix off. The prefix may itself be /p.

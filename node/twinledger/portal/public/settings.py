@@ -116,7 +116,7 @@ class Publication(Section):
 
     def normal_values(self, key: str) -> list[str]:
         """Returns the texts that a value has while all is well; none if the owner named none."""
-        return [each.normal for each in self.conditions if each.key == key]
+        return [condition.normal for condition in self.conditions if condition.key == key]
 
 
 class Selection(Section):
@@ -134,7 +134,7 @@ class Selection(Section):
 
     @model_validator(mode="after")
     def _has_each_model_once(self) -> Self:
-        if len({each.model for each in self.publications}) < len(self.publications):
+        if len({publication.model for publication in self.publications}) < len(self.publications):
             raise ValueError("a model has two publications")
         return self
 
@@ -156,7 +156,11 @@ class Selection(Section):
 
     def withdrawing(self, model: str) -> Self:
         """Returns a copy without the publication of a model."""
-        return self.changed(publications=[it for it in self.publications if it.model != model])
+        return self.changed(
+            publications=[
+                publication for publication in self.publications if publication.model != model
+            ]
+        )
 
     def publication(self, model: str) -> Publication | None:
         """Returns the publication of exactly this model."""

@@ -64,7 +64,9 @@ class PublicServer:
     """
 
     def __init__(self, mirror: Mirror, folder: Path, database_url: str) -> None:
-        self._mirror, self._folder, self._database_url = mirror, folder, database_url
+        self._mirror = mirror
+        self._folder = folder
+        self._database_url = database_url
         self._freshness = Freshness()
         self._proof_turns = TokenBucket(PROOF_BURST, 1 / PROOFS_PER_S)
         self.url: str | None = None

@@ -74,7 +74,7 @@ class Text(NamedTuple):
 def languages_of(accept_language: str) -> tuple[str, ...]:
     """Returns the first languages of that header in lower case, the preferred one first."""
     entries = filter(None, map(_LANGUAGE.fullmatch, accept_language[:200].lower().split(",")))
-    weighted = [((each[2] or "1").rstrip("0."), each[1]) for each in entries]
+    weighted = [((entry[2] or "1").rstrip("0."), entry[1]) for entry in entries]
     weighted.sort(key=lambda pair: pair[0], reverse=True)
     return tuple(language for weight, language in weighted if weight)[:_LANGUAGES_MAX]
 
@@ -118,11 +118,11 @@ class Words:
     def headline(self) -> str:
         """Returns `Battery pack, state of health 83 %, no recall`: the first short values."""
         simple = [
-            each
-            for each in self.twin.values
-            if each.status in (Status.RECORDED, Status.NOT_RECORDED)
-            and not isinstance(each.value, list | dict | bytes)
-            and not (isinstance(each.value, str) and len(each.value) > _HEADLINE_TEXT_MAX)
+            value
+            for value in self.twin.values
+            if value.status in (Status.RECORDED, Status.NOT_RECORDED)
+            and not isinstance(value.value, list | dict | bytes)
+            and not (isinstance(value.value, str) and len(value.value) > _HEADLINE_TEXT_MAX)
         ]
         kind = f"{self.kind}, retired" if self.twin.record.retired else self.kind
         return ", ".join([kind, *map(self._phrase, simple[:_HEADLINE_VALUES])])
@@ -173,7 +173,8 @@ class Words:
                 return Text(phrases.value(value))
 
     def _phrase(self, value: PublicValue) -> str:
-        label, is_english = self.label(value.key), self._is_english(value.key)
+        label = self.label(value.key)
+        is_english = self._is_english(value.key)
         if is_english and label.partition(" ")[0][1:].islower():
             label = label[0].lower() + label[1:]
         if value.status is not Status.RECORDED:
@@ -197,12 +198,14 @@ class Words:
         return _DECIMAL_COMMA.fullmatch(own) is not None
 
     def _enum_word(self, path: str, keys: Keys, value: CanonicalValue) -> str:
-        for each in schema_at(self.twin.declared, path, *keys).enum.values:
-            if each.value.HasField("int_value"):
-                if type(value) is int and value == each.value.int_value:
-                    return self._display_name(each.labels) or visible(each.name, _LABEL_MAX)
-            elif value == each.value.string_value:
-                return self._display_name(each.labels)
+        for enum_value in schema_at(self.twin.declared, path, *keys).enum.values:
+            if enum_value.value.HasField("int_value"):
+                if type(value) is int and value == enum_value.value.int_value:
+                    return self._display_name(enum_value.labels) or visible(
+                        enum_value.name, _LABEL_MAX
+                    )
+            elif value == enum_value.value.string_value:
+                return self._display_name(enum_value.labels)
         return ""
 
     def _display_name(self, labels: Labels) -> str:
@@ -210,9 +213,11 @@ class Words:
 
     def _chosen(self, labels: Labels) -> tuple[str, str]:
         """Returns the language and the text of the display name that suits the visitor best."""
-        texts = [(each.language.lower(), each.text) for each in labels.display_name]
+        texts = [(text.language.lower(), text.text) for text in labels.display_name]
         for wanted in (*self.languages, "en"):
-            alike = [it for it in texts if it[0].partition("-")[0] == wanted.partition("-")[0]]
+            alike = [
+                text for text in texts if text[0].partition("-")[0] == wanted.partition("-")[0]
+            ]
             if alike:
                 return next((it for it in alike if it[0] == wanted), alike[0])
         return texts[0]
@@ -223,7 +228,8 @@ def _number(number: float, unit: str, *, comma: bool) -> Text:
 
     Thousands are parted by a space, because a comma or a point there means a fraction to some.
     """
-    text, is_rounded = f"{number:_}", False
+    text = f"{number:_}"
+    is_rounded = False
     if isinstance(number, float):
         whole_digits = math.floor(math.log10(abs(number))) + 1 if number else 1
         text = f"{number:z_.{min(15, max(7, whole_digits + 2))}g}"

@@ -98,10 +98,10 @@ def first_marks(view: View, cursor: StoredCursor) -> tuple[Mark, ...]:
 def resumed_marks(view: View, marks: tuple[Mark, ...]) -> tuple[Mark, ...]:
     """Returns the marks with which a run goes on after those that an earlier one has stored."""
     with opened_stores(view) as stores:
-        kept = {it.is_private for it in stores if _has_row(it, marks[it.is_private])}
+        kept = {store.is_private for store in stores if _has_row(store, marks[store.is_private])}
     return tuple(
-        it if bool(index) in kept else replace(it, sequence=0, is_settled=False)
-        for index, it in enumerate(marks)
+        mark if bool(index) in kept else replace(mark, sequence=0, is_settled=False)
+        for index, mark in enumerate(marks)
     )
 
 
@@ -114,10 +114,10 @@ def _has_row(store: Store, mark: Mark) -> bool:
 def newest_marks(view: View, marks: tuple[Mark, ...]) -> tuple[Mark, ...]:
     """Returns the marks after every change so far."""
     with opened_stores(view) as stores:
-        newest = {int(it.is_private): it.head.sequence for it in stores}
+        newest = {int(store.is_private): store.head.sequence for store in stores}
     return tuple(
-        replace(it, sequence=max(it.sequence, newest.get(index, 0)))
-        for index, it in enumerate(marks)
+        replace(mark, sequence=max(mark.sequence, newest.get(index, 0)))
+        for index, mark in enumerate(marks)
     )
 
 
@@ -127,7 +127,9 @@ def changes_after(view: View, hook: Hook, marks: tuple[Mark, ...], *, caught_up:
         # The rights on a row that is ahead of the view are not known yet.
         ready = [it for it in stores if it.head.height <= view.newest_height]
         pages = [(it, _page(it, marks[it.is_private])) for it in ready]
-    items, now, complete = list[Change](), [*marks], True
+    items = list[Change]()
+    now = [*marks]
+    complete = True
     for store, page in pages:
         _, head, is_private = store
         sequences = {sequence for sequence, _ in page}
@@ -194,10 +196,11 @@ def _page(store: Store, mark: Mark) -> list[tuple[int, Alarm]]:
     """Returns the next openings and last changes, each with its sequence."""
     if store.head.sequence <= mark.sequence:
         return []
-    is_later, opened = _ROWS.sequence > mark.sequence, _ROWS.opened_sequence
-    page = {it.sequence: it for it in _rows(store, is_later)}
+    is_later = _ROWS.sequence > mark.sequence
+    opened = _ROWS.opened_sequence
+    page = {row.sequence: row for row in _rows(store, is_later)}
     openings = _rows(store, is_later, opened > mark.sequence, order=opened)
-    page |= {it.opened_sequence: it for it in openings}
+    page |= {opening.opened_sequence: opening for opening in openings}
     return sorted(page.items())[:CHANGES_EXAMINED]
 
 
@@ -247,7 +250,7 @@ def events_after(
 ) -> tuple[Changes, list[StateEvent]]:
     """Returns the next changes, and an event for each."""
     changes = changes_after(view, hook, cursor.marks, caught_up=caught_up)
-    return changes, [_event(view, hook, cursor.salt, it) for it in changes.items]
+    return changes, [_event(view, hook, cursor.salt, change) for change in changes.items]
 
 
 def event_again(
@@ -273,7 +276,7 @@ def _of_twin(view: View, twin_id: str | None) -> Iterator[tuple[Alarm, Store]]:
             rows = store.connection.execute(
                 select(episode_schema.alarms).filter_by(twin_id=twin_id)
             )
-            yield from ((Alarm._make(it), store) for it in rows)
+            yield from ((Alarm._make(row), store) for row in rows)
 
 
 def _masked(row: Alarm, salt: str) -> str:
@@ -296,6 +299,7 @@ def _event(view: View, hook: Hook, salt: str, change: Change) -> StateEvent:
     if change.loss:
         return StateEvent(change.loss, event_type, row.twin_id, alarm_id)
     alarm = replace(alarm_of(view, hook, row, is_private=change.is_private), alarm_id=alarm_id)
-    name, time_us = f"{hook.entry.name} {alarm_id} {occasion}", block_time_us(view, view.height)
+    name = f"{hook.entry.name} {alarm_id} {occasion}"
+    time_us = block_time_us(view, view.height)
     message = events.message_of(name, event_type, time_us, view.height, alarm)
     return StateEvent(message, event_type, row.twin_id, alarm_id)

@@ -37,7 +37,8 @@ class Book:
             LedgerError: CONFIG_INVALID.
         """
         entry = hook.entry
-        self._name, self._path = entry.name, folder / f"{entry.name}.json"
+        self._name = entry.name
+        self._path = folder / f"{entry.name}.json"
         self._address = hashlib.sha256(hook.url.encode()).hexdigest()
         self._selection = Selection.of(hook)
         self._hook = hook
@@ -157,7 +158,8 @@ class Book:
 
         The last event of an entry keeps its number.
         """
-        span, is_notice = self.span(number), delivery.loss not in (None, Loss.UNWANTED)
+        span = self.span(number)
+        is_notice = delivery.loss not in (None, Loss.UNWANTED)
         debt = span.debt or Debt(self._selection, delivery.start, None if is_notice else height)
         early = tuple(each for each in span.early if each.first <= delivery.position)
         own = Span(delivery.start, delivery.position, span.split, debt=debt, early=early)
@@ -178,17 +180,21 @@ class Book:
         """Lists the change of an alarm. Returns False if the list is full."""
         if len(self.cursor.set_aside) >= cursors.ENTRIES_MAX:
             return False
-        number, span = self.cursor.entries_made + 1, Span(Position(height), Position(height))
+        number = self.cursor.entries_made + 1
+        span = Span(Position(height), Position(height))
         entry = SetAside(number, span, reason, event.type, event.twin, alarm_id=event.alarm_id)
-        self.cursor, self._has_unsaved_entry = self.cursor.with_entry(entry), True
+        self.cursor = self.cursor.with_entry(entry)
+        self._has_unsaved_entry = True
         _logger.warning("webhook %s sets aside entry %d: %s", self._name, number, reason)
         return True
 
     def keep(self, numbers: set[int], reason: str) -> None:
         """Leaves entries on the list that could not be sent again."""
         entries = (
-            replace(it, reason=reason, is_due=False) if it.number in numbers else it
-            for it in self.cursor.set_aside
+            replace(set_aside, reason=reason, is_due=False)
+            if set_aside.number in numbers
+            else set_aside
+            for set_aside in self.cursor.set_aside
         )
         self.cursor = replace(self.cursor, set_aside=tuple(entries))
         _logger.warning("webhook %s could not send again: %s", self._name, reason)

@@ -122,7 +122,7 @@ class StoredCursor:
 
     def entry(self, number: int | None) -> SetAside | None:
         """Returns the entry with a number, or None."""
-        return next((each for each in self.set_aside if each.number == number), None)
+        return next((set_aside for set_aside in self.set_aside if set_aside.number == number), None)
 
     def span(self, number: int | None) -> Span | None:
         """Returns what is left of an entry or, without a number, of the chain."""
@@ -140,20 +140,33 @@ class StoredCursor:
             moved = replace(self, position=span.position, split=span.split, gap=span.gap)
             early = tuple(each for each in span.early if span.position < each.last)
             return replace(moved, noticed_height=span.noticed_height, early=early)
-        entries = (replace(it, span=span) if it.number == number else it for it in self.set_aside)
-        left = (it for it in entries if it.number != number or span.position < it.through)
+        entries = (
+            replace(set_aside, span=span) if set_aside.number == number else set_aside
+            for set_aside in self.set_aside
+        )
+        left = (
+            entry for entry in entries if entry.number != number or span.position < entry.through
+        )
         return replace(self, set_aside=tuple(left))
 
     def with_entry(self, new: SetAside, *, joins: bool = False) -> Self:
         """Returns the cursor with one more entry. `joins` adds it to a near one of its reason."""
-        others = [it for it in self.set_aside if not it.is_due and it.selection == new.selection]
+        others = [
+            set_aside
+            for set_aside in self.set_aside
+            if not set_aside.is_due and set_aside.selection == new.selection
+        ]
         if len(self.set_aside) < ENTRIES_MAX:
-            alike = (each for each in others if joins and each.reason == new.reason)
-            alike = (each for each in alike if each.read_height == new.read_height)
-            others = [it for it in alike if abs(it.through.height - new.through.height) <= _NEAR]
+            alike = (other for other in others if joins and other.reason == new.reason)
+            alike = (set_aside for set_aside in alike if set_aside.read_height == new.read_height)
+            others = [
+                set_aside
+                for set_aside in alike
+                if abs(set_aside.through.height - new.through.height) <= _NEAR
+            ]
         last = others[-1] if others else None
         if last is None:
-            entries = sorted([*self.set_aside, new], key=lambda each: each.number)
+            entries = sorted([*self.set_aside, new], key=lambda set_aside: set_aside.number)
             made = max(self.entries_made, new.number)
             return replace(self, set_aside=tuple(entries), entries_made=made)
         first = min(last.span, new.span, key=lambda each: each.position)
@@ -161,7 +174,12 @@ class StoredCursor:
         if span.debt and (last.read_height != new.read_height or last.is_mixed or new.is_mixed):
             span = replace(span, debt=replace(span.debt, has_other_heights=True))
         joined = replace(last, span=span, count=last.count + new.count)
-        return replace(self, set_aside=tuple(joined if it is last else it for it in self.set_aside))
+        return replace(
+            self,
+            set_aside=tuple(
+                joined if set_aside is last else set_aside for set_aside in self.set_aside
+            ),
+        )
 
     def after_order(self, order: Order) -> Self:
         """Returns the cursor as an order changes it."""
@@ -172,11 +190,13 @@ class StoredCursor:
                 return replace(self, gone=None, held_height=None, skips_through=skips_through)
             case Action.RESEND:
                 entries = (
-                    replace(it, is_due=True) if it.number in numbers else it
-                    for it in self.set_aside
+                    replace(set_aside, is_due=True) if set_aside.number in numbers else set_aside
+                    for set_aside in self.set_aside
                 )
             case Action.DISCARD:
-                entries = (each for each in self.set_aside if each.number not in numbers)
+                entries = (
+                    set_aside for set_aside in self.set_aside if set_aside.number not in numbers
+                )
         return replace(self, set_aside=tuple(entries))
 
 

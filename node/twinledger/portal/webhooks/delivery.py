@@ -108,7 +108,8 @@ class Courier(Runner):
 
         One that is refused is set aside without offers: sent again, it has the newest state.
         """
-        book, caught_up = self._book, self._mirror.progress().caught_up
+        book = self._book
+        caught_up = self._mirror.progress().caught_up
         query = partial(alarm_states.events_after, hook=self.hook, cursor=book.cursor)
         changes, events = await self._ask(partial(query, caught_up=caught_up), has_lake=True)
         read_s = self._mirror.clock_s()
@@ -132,7 +133,8 @@ class Courier(Runner):
 
     async def _send(self) -> float | None:
         """Delivers the next batch of the chain."""
-        batch, count = await self._read(self._book.span(None), self._limit), 0
+        batch = await self._read(self._book.span(None), self._limit)
+        count = 0
         self._first_height = self._first_height or batch.height
         for count, delivery in enumerate(self._while_fresh(batch), 1):
             loss = delivery.gap.loss if delivery.gap else delivery.loss
@@ -171,7 +173,8 @@ class Courier(Runner):
                 book.change(number, split=delivery.split)
                 book.save()  # so that the pieces and their ids are the same after a kill
                 return None
-            reason, failure = failure.reason, await self._post(delivery, delivery.stand_in)
+            reason = failure.reason
+            failure = await self._post(delivery, delivery.stand_in)
         if failure:
             if not (failure.is_refusal and may_pass):
                 return failure
@@ -190,7 +193,8 @@ class Courier(Runner):
 
     async def _post_in_turn(self, number: int | None, delivery: Delivery) -> Failure | None:
         """Posts an event, unless it was accepted as an offer and has passed none of its kind."""
-        message, accepted = delivery.message_in(self._book.span(number)), self._doubt.accepted
+        message = delivery.message_in(self._book.span(number))
+        accepted = self._doubt.accepted
         is_known = accepted is not None and accepted.message.id == message.id
         failure = None if is_known else await self._post(delivery, message)
         if failure is None and number is None:
@@ -199,7 +203,8 @@ class Courier(Runner):
 
     async def _after_failure(self, delivery: Delivery, failure: Failure) -> float:
         """Returns the pause, after offering a later event if this one is refused repeatedly."""
-        doubt, pause_s = self._doubt, self._note_failure(failure)
+        doubt = self._doubt
+        pause_s = self._note_failure(failure)
         doubt.refusals += failure.is_refusal
         is_impatient = self._mirror.clock_s() < self._impatient_until_s
         if not failure.is_refusal or (doubt.refusals < REFUSALS_MIN and not is_impatient):
@@ -226,7 +231,9 @@ class Courier(Runner):
 
     async def _leap(self, held: Delivery) -> Delivery | None:
         """Returns an event of the kind that has waited longest for a leap."""
-        doubt, entry, own = self._doubt, self.hook.entry, KINDS.get(held.kind)
+        doubt = self._doubt
+        entry = self.hook.entry
+        own = KINDS.get(held.kind)
         for kind in sorted(entry.events, key=lambda it: (doubt.last_leaps.get(it, 0), it is own)):
             hook = replace(self.hook, entry=entry.model_copy(update={"events": (kind,)}))
             events, end = await self._events_after(doubt.leapt.get(kind, held.position), hook)
@@ -236,7 +243,7 @@ class Courier(Runner):
             doubt.leapt[kind] = end
             if events:
                 # A first event passes none of its like, and so needs no repeat.
-                new = (each for each in events if each.subject["type"] not in doubt.types)
+                new = (event for event in events if event.subject["type"] not in doubt.types)
                 is_long = len(events) > _OFFERS_IN_TURN and kind not in doubt.started_over
                 is_backlog = kind is own or is_long
                 later = next(new, events[-1] if is_backlog else events[0])
@@ -254,7 +261,8 @@ class Courier(Runner):
         started_s = self._mirror.clock_s()
         while True:
             batch = await self._read(replace(self._book.span(None), position=position), hook=hook)
-            events, position = [it for it in batch.deliveries if not it.loss], batch.end
+            events = [delivery for delivery in batch.deliveries if not delivery.loss]
+            position = batch.end
             if events or batch.complete or self._mirror.clock_s() - started_s > BATCH_AGE_S_MAX:
                 return events, position
 
@@ -269,7 +277,11 @@ class Courier(Runner):
         if failure and failure.status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE:
             if later.split is not None:
                 span = Span(later.start, later.position, later.split)
-                pieces = [it for it in (await self._read(span)).deliveries if it.loss is None]
+                pieces = [
+                    delivery
+                    for delivery in (await self._read(span)).deliveries
+                    if delivery.loss is None
+                ]
                 return await self._offer(pieces[0]) if pieces else failure
             later = replace(later, message=later.stand_in)
             failure = await self._post(later, later.stand_in)
@@ -279,12 +291,15 @@ class Courier(Runner):
 
     async def _resend(self) -> bool:
         """Sends entries that are due, each once, for a batch's time. Returns if more are due."""
-        book, started_s = self._book, self._mirror.clock_s()
-        while not book.cursor.gone and (due := [it for it in book.cursor.set_aside if it.is_due]):
+        book = self._book
+        started_s = self._mirror.clock_s()
+        while not book.cursor.gone and (
+            due := [set_aside for set_aside in book.cursor.set_aside if set_aside.is_due]
+        ):
             if self._mirror.clock_s() - started_s > BATCH_AGE_S_MAX:
                 return True
             if failure := await self._resend_batch(due[0]):  # the others would fare no better
-                book.keep({each.number for each in due}, failure.reason)
+                book.keep({set_aside.number for set_aside in due}, failure.reason)
         return False
 
     async def _resend_batch(self, entry: SetAside) -> Failure | None:
@@ -305,7 +320,8 @@ class Courier(Runner):
         for delivery in self._while_fresh(batch):
             if failure := await self._settle(number, delivery, batch):
                 return failure
-            left, position = book.cursor.entry(number), delivery.position
+            left = book.cursor.entry(number)
+            position = delivery.position
             if left is None or not left.is_due or left.span.position != position:
                 return None
         if not batch.deliveries or position == batch.deliveries[-1].position:
@@ -325,7 +341,8 @@ class Courier(Runner):
         return None
 
     async def _read(self, span: Span, limit: int | None = None, hook: Hook | None = None) -> Batch:
-        caught_up, limit = self._mirror.progress().lag == 0, limit or BATCH_EVENTS_MAX
+        caught_up = self._mirror.progress().lag == 0
+        limit = limit or BATCH_EVENTS_MAX
         query = partial(
             batch_of, hook=hook or self.hook, span=span, limit=limit, caught_up=caught_up
         )

@@ -40,7 +40,8 @@ class Dispatcher:
         Raises:
             LedgerError: CONFIG_INVALID or MISSING_EXTRA.
         """
-        self._file, self._is_optional = file or folder / WEBHOOKS_FILE, file is None
+        self._file = file or folder / WEBHOOKS_FILE
+        self._is_optional = file is None
         hooks = self._read()
         self._last_read: dict[str, Hook] | str = hooks
         self._known_names = set(hooks)

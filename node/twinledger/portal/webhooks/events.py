@@ -170,7 +170,8 @@ def batch_of(view: View, hook: Hook, span: Span, limit: int, *, caught_up: bool)
     """
     if span.through is None and hook.has_alarms and not hook.has_firings:
         span = replace(span, through=plain_alarms.decided_through(view, span.position))
-    position, through = span.position, span.through or Position(view.height)
+    position = span.position
+    through = span.through or Position(view.height)
     for each in (position, through):
         if each.block is not None:
             chain.require_block(view, each.height, each.block, caught_up=caught_up)
@@ -180,7 +181,8 @@ def batch_of(view: View, hook: Hook, span: Span, limit: int, *, caught_up: bool)
     notice = next(notices, None) if position < through else None
     notice = notice and replace(notice, position=through)
     gaps = {(it.position.height, it.position.index): it.loss for it in events if it.loss}
-    deliveries, size = list[Delivery](), 0
+    deliveries = list[Delivery]()
+    size = 0
     for event in sorted(events, key=lambda each: each.position):
         if position < event.position <= through and (delivery := _delivery(view, hook, event)):
             at = (event.position.height, event.position.index)
@@ -188,7 +190,8 @@ def batch_of(view: View, hook: Hook, span: Span, limit: int, *, caught_up: bool)
                 delivery = replace(delivery, gap=Gap(*at, gaps[at]))
             if notice and delivery.position == through:
                 start = min(delivery.start, notice.start)
-                delivery, notice = replace(delivery, start=start, notice=notice), None
+                delivery = replace(delivery, start=start, notice=notice)
+                notice = None
             deliveries.append(delivery)
             size += len(delivery.message.body)
             if len(deliveries) == limit or size > BYTES_MAX:
@@ -228,11 +231,15 @@ def _events(view: View, hook: Hook, span: Span, limit: int) -> tuple[list[_Event
         entitled = Entitled(hook.entry.identity, span.debt.height, span.debt.has_other_heights)
     is_owed = partial(_is_owed, hook, span)
     losses, end = lost_rights.of_updates(view, entitled, kinds, (cursor, end), is_owed)
-    updates = [it for it in batch.updates if Cursor(it.origin.height, it.origin.index) <= end]
+    updates = [
+        update
+        for update in batch.updates
+        if Cursor(update.origin.height, update.origin.index) <= end
+    ]
     incomplete = {at for at, loss in losses if loss is not Loss.UNCERTAIN}
     decisions = [*_of_receipts(view, hook, cursor, end)]
     losses += _lost_approvals(
-        view, hook, entitled, [it for it in decisions if span.owes(it.position)]
+        view, hook, entitled, [decision for decision in decisions if span.owes(decision.position)]
     )
     if (gap := span.gap) and cursor < Cursor(gap.height, gap.index) <= end:
         losses.append((Cursor(gap.height, gap.index), gap.loss))
@@ -249,7 +256,8 @@ def _events(view: View, hook: Hook, span: Span, limit: int) -> tuple[list[_Event
 
 def _is_owed(hook: Hook, span: Span, update: Any) -> bool:
     """Returns whether a row of the updates makes an event of a span, or a part of one."""
-    at, operation = (update.height, update.transaction_index), update.operation_index
+    at = (update.height, update.transaction_index)
+    operation = update.operation_index
     positions = (Position(*at, 0, operation), Position(*at, operation + 1))
     return hook.is_for([update.twin_id]) and any(map(span.owes, positions))
 
@@ -264,12 +272,14 @@ def _after(cursor: Cursor) -> Select[Any]:
 def _of_updates(
     hook: Hook, updates: Sequence[TwinUpdate], span: Span, incomplete: set[Cursor]
 ) -> Iterator[_Event]:
-    for (height, index), group in groupby(updates, lambda it: (it.origin.height, it.origin.index)):
-        own = tuple(replace(each, cursor=Cursor(height, index)) for each in group)
+    for (height, index), group in groupby(
+        updates, lambda twin_update: (twin_update.origin.height, twin_update.origin.index)
+    ):
+        own = tuple(replace(twin_update, cursor=Cursor(height, index)) for twin_update in group)
         if Kind.UPDATES in hook.entry.events:
-            for each in _in_pieces(Position(height, index, 0), own, span):
+            for event in _in_pieces(Position(height, index, 0), own, span):
                 is_whole = Cursor(height, index) not in incomplete
-                yield each if is_whole else replace(each, variant=f"{each.variant} incomplete")
+                yield event if is_whole else replace(event, variant=f"{event.variant} incomplete")
         for update in own if hook.has_alarms else ():
             position = Position(height, index, update.operation_index + 1)
             alarm = partial(_Event, position, subject=_subject(update), twins=[update.twin_id])
@@ -290,26 +300,29 @@ def _in_pieces(end: Position, updates: Sequence[TwinUpdate], span: Span) -> Iter
         return replace(end, operation=update.operation_index)
 
     def event(piece: list[TwinUpdate]) -> _Event:
-        position, first = end, piece[0].operation_index
+        position = end
+        first = piece[0].operation_index
         if piece[-1] is not updates[-1]:
             position = after(piece[-1])
             # Whoever resumes a stream from a cursor must not miss the rest of the transaction.
-            piece = [replace(each, cursor=position.cursor) for each in piece]
+            piece = [replace(twin_update, cursor=position.cursor) for twin_update in piece]
         return _Event(
             *(position, "twins.updated", partial(_updates, piece), _subject(piece[0])),
             start=replace(end, operation=first - 1),
             variant=f" from {first}" if split else "",
             is_divisible=len(piece) > 1,
-            twins=[each.twin_id for each in piece],
+            twins=[twin_update.twin_id for twin_update in piece],
         )
 
-    piece, size = list[TwinUpdate](), _FRAME_BYTES
+    piece = list[TwinUpdate]()
+    size = _FRAME_BYTES
     for update in updates:
         if span.position < after(update) <= (span.through or end):
             own_size = len(_encoded(update)) + 1 if len(updates) > 1 else 0
             if piece and size + own_size > bytes_max:
                 yield event(piece)
-                piece, size = [], _FRAME_BYTES
+                piece = []
+                size = _FRAME_BYTES
             piece.append(update)
             size += own_size
     if piece:
@@ -348,22 +361,23 @@ def _closed(hook: Hook, update: TwinUpdate, view: View) -> Any:
 def _of_transfers(view: View, hook: Hook, cursor: Cursor, end: Cursor) -> Iterator[_Event]:
     """Any event about a twin can vanish with its transfer, so each of those kinds gets this one."""
     if {*hook.entry.events} != {Kind.PROPOSALS}:
-        for each in transfers.away_from_member(view, cursor, end):
-            if hook.is_for([each.twin_id]):
-                position = Position(each.height, each.transaction_index, each.operation_index + 1)
-                data = partial(transfers.notice, each)
-                yield _Event(position, "twin.transferred", data, {}, twins=[each.twin_id])
+        for row in transfers.away_from_member(view, cursor, end):
+            if hook.is_for([row.twin_id]):
+                position = Position(row.height, row.transaction_index, row.operation_index + 1)
+                data = partial(transfers.notice, row)
+                yield _Event(position, "twin.transferred", data, {}, twins=[row.twin_id])
 
 
 def _of_hand_overs(view: View, hook: Hook, cursor: Cursor, end: Cursor) -> Iterator[_Event]:
     """They are among the updates. The giver gets them as a seller gets a transfer."""
     wanted = {*hook.entry.events}
-    for each in hand_overs.between(view, cursor, end) if wanted != {Kind.PROPOSALS} else ():
-        row, is_giver = each.update, each.entry.giver == view.reader.member
+    for passage in hand_overs.between(view, cursor, end) if wanted != {Kind.PROPOSALS} else ():
+        row = passage.update
+        is_giver = passage.entry.giver == view.reader.member
         if hook.is_for([row.twin_id]) and (is_giver or Kind.UPDATES in wanted):
             position = Position(row.height, row.transaction_index, row.operation_index + 1)
-            data = partial(hand_overs.notice, each)
-            yield _Event(position, each.type, data, {}, twins=[row.twin_id])
+            data = partial(hand_overs.notice, passage)
+            yield _Event(position, passage.type, data, {}, twins=[row.twin_id])
 
 
 def _of_segments(view: View, hook: Hook, cursor: Cursor, end: Cursor) -> Iterator[_Event]:
@@ -416,11 +430,12 @@ def _approval(hook: Hook, number: int, view: View) -> Any:
 def _lost_approvals(
     view: View, hook: Hook, entitled: Entitled, decisions: Sequence[_Event]
 ) -> Iterator[tuple[Cursor, Loss]]:
-    for each in decisions:
-        height, number = each.position.height, each.subject["number"]
-        is_approval = each.type in _APPROVAL_TYPES.values()
+    for decision in decisions:
+        height = decision.position.height
+        number = decision.subject["number"]
+        is_approval = decision.type in _APPROVAL_TYPES.values()
         if is_approval and (loss := lost_rights.of_approval(view, hook, entitled, number, height)):
-            yield Cursor(height, each.position.index), loss
+            yield Cursor(height, decision.position.index), loss
 
 
 def _notices(view: View, losses: Sequence[tuple[Cursor, Loss]], span: Span) -> Iterator[_Event]:
@@ -476,7 +491,7 @@ def _is_asked_for(hook: Hook, event: _Event, data: Any) -> bool:
         return hook.is_for(lost_rights.with_parts(data.twins, data.operations))
     if event.type == private_samples.TYPE and data["twin"]:
         return hook.is_for([data["twin"]])
-    return all(hook.is_for([each]) for each in event.twins)
+    return all(hook.is_for([twin_id]) for twin_id in event.twins)
 
 
 def _kind(event_type: str) -> str:

@@ -63,7 +63,8 @@ def between(view: View, cursor: Cursor, end: Cursor, *conditions: Sql) -> Iterat
 def notice(passage: Passage, view: View) -> dict[str, object] | None:
     """Returns the data of an event, or None if it is hidden from the reader."""
     update, entry = passage
-    is_known, is_lost = view.visibility.knows(entry.twin_id), _may_hide(view, passage)
+    is_known = view.visibility.knows(entry.twin_id)
+    is_lost = _may_hide(view, passage)
     if not (is_known or (entry.giver == view.reader.member and _was_shown(view, passage))):
         return None
     has_texts = is_known or view.reader.role in KEEPERS  # who may read its approval
@@ -90,7 +91,9 @@ def is_announced(view: View, twin_id: str, height: int) -> bool:
         ends = Cursor(last.height - 1, 0), Cursor(*last)
         own = between(view, *ends, _UPDATES.twin_id == twin_id, _UPDATES.height == last.height)
         return (
-            last.height if any(_may_hide(view, it) and _was_shown(view, it) for it in own) else -1
+            last.height
+            if any(_may_hide(view, passage) and _was_shown(view, passage) for passage in own)
+            else -1
         )
 
     return height <= view.once((is_announced, twin_id), last_height)

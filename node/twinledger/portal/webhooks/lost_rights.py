@@ -108,17 +108,19 @@ def of_updates(
     if entitled.identity == view.reader.identity:
         changed = _with_changed_rights(view, changed, rows[0].height)
     suspects = (each for each in rows if each.twin_id in changed)
-    losses, started_s = list[tuple[Cursor, Loss]](), time.monotonic()
+    losses = list[tuple[Cursor, Loss]]()
+    started_s = time.monotonic()
     for at, group in groupby(suspects, lambda row: Cursor(row.height, row.transaction_index)):
         operations = {each.operation_index for each in group}
-        losses += [(at, each) for each in _of_transaction(view, entitled, at, operations)]
+        losses += [(at, loss) for loss in _of_transaction(view, entitled, at, operations)]
         if time.monotonic() - started_s > BATCH_S_MAX:
             return losses, at
     return losses, end
 
 
 def _of_transaction(view: View, entitled: Entitled, at: Cursor, operations: set[int]) -> set[Loss]:
-    losses, started_s = set[Loss](), time.monotonic()
+    losses = set[Loss]()
+    started_s = time.monotonic()
     for update in history.updates_in(view, at.height, at.index)[0]:
         if time.monotonic() - started_s > TRANSACTION_S_MAX:
             return losses | {Loss.UNCERTAIN}
@@ -142,7 +144,8 @@ def of_approval(
         state = _state_after(view, each)
         if state is None:
             return Loss.UNCERTAIN
-        then, earlier = _rights(view, entitled, state, each), find_approval(state, number)
+        then = _rights(view, entitled, state, each)
+        earlier = find_approval(state, number)
         if then is not None and earlier is not None and then.reads_approval(earlier):
             return _certain(view, earlier.twins, height)
     return Loss.UNCERTAIN if entitled.has_other_heights else None
@@ -166,17 +169,21 @@ def of_alarm(
 
 def with_parts(twin_ids: Sequence[str], operations: Iterable[Operation]) -> list[str]:
     """Returns an approval's twins, and the parts that are handed over with them."""
-    return [*twin_ids, *(it.hand_over.twin_id for it in operations if it.hand_over.container)]
+    return [
+        *twin_ids,
+        *(operation.hand_over.twin_id for operation in operations if operation.hand_over.container),
+    ]
 
 
 def _certain(view: View, twin_ids: Sequence[str], height: int) -> Loss:
     is_announced = any(
-        transfers.is_announced(view, each, height) or hand_overs.is_announced(view, each, height)
-        for each in twin_ids
+        transfers.is_announced(view, twin_id, height)
+        or hand_overs.is_announced(view, twin_id, height)
+        for twin_id in twin_ids
     )
     if is_announced:
         return Loss.TRANSFERRED
-    twins = filter(None, (find_twin(view.state, TwinId(each)) for each in twin_ids))
+    twins = filter(None, (find_twin(view.state, TwinId(twin_id)) for twin_id in twin_ids))
     is_foreign = any(twin.owner != view.reader.member for twin in twins)
     return Loss.WITHDRAWN if is_foreign else Loss.UNREADABLE
 
@@ -187,7 +194,7 @@ def _updates_after(cursor: Cursor, height: int, kinds: Sequence[EventKind] | Non
         tuple_(*_TRANSACTION) > sql_position(cursor.height, cursor.index),
     )
     if kinds is not None:
-        query = query.where((_UPDATES.kind + "").in_([each.value for each in kinds]))
+        query = query.where((_UPDATES.kind + "").in_([kind.value for kind in kinds]))
     return query.order_by(*_TRANSACTION, _UPDATES.operation_index)
 
 
@@ -217,7 +224,7 @@ def _with_changed_rights(view: View, twin_ids: set[str], height: int) -> set[str
             for it in (schema.rules.c, schema.sign_offs.c)
         ),
     ]
-    return changed | {twin_id for each in queries for (twin_id,) in view.rows(each.distinct())}
+    return changed | {twin_id for query in queries for (twin_id,) in view.rows(query.distinct())}
 
 
 def _of_update(view: View, entitled: Entitled, update: pb.TwinUpdate) -> Loss | None:
@@ -226,7 +233,8 @@ def _of_update(view: View, entitled: Entitled, update: pb.TwinUpdate) -> Loss | 
         return None
     height = update.origin.cursor.height
     read_height = entitled.height or height
-    after, when_read = _state_after(view, height), _state_after(view, read_height)
+    after = _state_after(view, height)
+    when_read = _state_after(view, read_height)
     if after is None or when_read is None:
         return Loss.UNCERTAIN
     for each, state in {height: after, read_height: when_read}.items():
@@ -267,7 +275,8 @@ def _first_change(view: View, twin_id: str, height: int) -> int | None:
 
 
 def _has_lost(view: View, then: Visibility[RowState] | None, update: pb.TwinUpdate) -> bool:
-    twin_id, now = TwinId(update.twin_id), view.visibility
+    twin_id = TwinId(update.twin_id)
+    now = view.visibility
     if then is None or not then.knows(twin_id):
         return False
     earlier = then.update(update)

@@ -107,11 +107,15 @@ class Messenger(Runner):
         if (rest_s := self._resting_until_s - self._mirror.clock_s()) > 0:
             return rest_s
         book, cursor = self._book, self._book.cursor
-        deferred = {each for deferral in cursor.deferrals for each in deferral.recipients}
-        recipients = tuple(each for each in self.hook.recipients if each not in deferred)
+        deferred = {recipient for deferral in cursor.deferrals for recipient in deferral.recipients}
+        recipients = tuple(
+            recipient for recipient in self.hook.recipients if recipient not in deferred
+        )
         position = book.span(None).position
         digest, is_whole = await self._gather(position, cursor.marks)
-        now_s, counted, self._counted = self._mirror.clock_s(), self._counted, digest.count
+        now_s = self._mirror.clock_s()
+        counted = self._counted
+        self._counted = digest.count
         if not digest.count or (self.hook.recipients and not recipients):
             self._rest_s = REST_S_MIN
             if is_whole and not digest.count:
@@ -139,21 +143,24 @@ class Messenger(Runner):
 
     async def _serve_deferred(self) -> list[Deferral]:
         """Tries each deferral once, and returns those that had nothing left to hear."""
-        book, informed = self._book, list[Deferral]()
+        book = self._book
+        informed = list[Deferral]()
         outcomes: list[Outcome] = []
         for deferral in book.cursor.deferrals:
-            recipients = tuple(each for each in deferral.recipients if each in self.hook.recipients)
+            recipients = tuple(
+                recipient for recipient in deferral.recipients if recipient in self.hook.recipients
+            )
             digest, is_whole = await self._gather(deferral.position, deferral.marks)
             waiting: tuple[str, ...] = ()
             is_news = bool(digest.count and recipients)
             if is_news:
                 outcomes.append(outcome := await self._send(digest, recipients))
                 waiting = outcome.deferred
-            served = tuple(each for each in recipients if each not in waiting)
+            served = tuple(recipient for recipient in recipients if recipient not in waiting)
             moved = Deferral(served, digest.position, digest.marks)
             others = [each for each in book.cursor.deferrals if each is not deferral]
             successors = replace(deferral, recipients=waiting), moved
-            book.defer([*others, *(each for each in successors if each.recipients)])
+            book.defer([*others, *(successor for successor in successors if successor.recipients)])
             if is_news:
                 self._save()
             elif is_whole:
@@ -198,7 +205,8 @@ class Messenger(Runner):
 
     async def _gather(self, position: Position, marks: tuple[Mark, ...]) -> tuple[_Digest, bool]:
         """Returns what is new, and whether that is all. It ends early if a page has nothing."""
-        digest, progress = _Digest(position, marks), self._mirror.progress()
+        digest = _Digest(position, marks)
+        progress = self._mirror.progress()
         states = partial(_add_states, self.hook, digest, marks, progress.caught_up)
         plain = partial(_add_plain, self.hook, digest, progress.lag == 0)
         while True:
@@ -215,21 +223,23 @@ class Messenger(Runner):
 
 def _has_reached(deferral: Deferral, position: Position, marks: tuple[Mark, ...]) -> bool:
     pairs = zip(deferral.marks, marks, strict=True)
-    return deferral.position >= position and all(own.sequence >= it.sequence for own, it in pairs)
+    return deferral.position >= position and all(
+        own.sequence >= mark.sequence for own, mark in pairs
+    )
 
 
 def _add_states(
     hook: Hook, digest: _Digest, stored: tuple[Mark, ...], caught_up: bool, view: View
 ) -> bool:
     changes = alarm_states.changes_after(view, hook, digest.marks, caught_up=caught_up)
-    for it in (it for it in changes.items if _is_for_people(it, stored[it.is_private])):
-        if it.loss:
-            digest.losses.append((it.loss, it.height))
+    for change in (item for item in changes.items if _is_for_people(item, stored[item.is_private])):
+        if change.loss:
+            digest.losses.append((change.loss, change.height))
             continue
-        digest.add(it.turn, it.row.twin_id, it.row.name)
+        digest.add(change.turn, change.row.twin_id, change.row.name)
         if digest.first is None:
-            alarm = alarm_states.alarm_of(view, hook, it.row, is_private=it.is_private)
-            digest.first = it.turn, alarm
+            alarm = alarm_states.alarm_of(view, hook, change.row, is_private=change.is_private)
+            digest.first = change.turn, alarm
     digest.marks = changes.marks
     return changes.complete
 
@@ -244,11 +254,13 @@ def _is_for_people(change: Change, stored: Mark) -> bool:
 
 def _add_plain(hook: Hook, digest: _Digest, caught_up: bool, view: View) -> bool:
     batch = events.batch_of(view, hook, Span(digest.position), _EVENTS_AT_ONCE, caught_up=caught_up)
-    for it in batch.deliveries:
-        if it.loss:
-            digest.losses.append((it.loss, it.position.height))
-        elif it.subject["type"] == "alarm.raised":
-            alarm = descriptions.of_event(view.briefly(), it.subject["twin"], it.subject["version"])
+    for delivery in batch.deliveries:
+        if delivery.loss:
+            digest.losses.append((delivery.loss, delivery.position.height))
+        elif delivery.subject["type"] == "alarm.raised":
+            alarm = descriptions.of_event(
+                view.briefly(), delivery.subject["twin"], delivery.subject["version"]
+            )
             digest.add(Turn.OPENED, alarm.twin_id, alarm.name)
             digest.first = digest.first or (Turn.OPENED, alarm)
     digest.position, digest.height = batch.end, batch.height
@@ -257,7 +269,8 @@ def _add_plain(hook: Hook, digest: _Digest, caught_up: bool, view: View) -> bool
 
 def _cut(digest: _Digest, view: View) -> None:
     end = plain_alarms.decided_through(view, digest.position) or Position(view.height)
-    digest.position, digest.is_cut = max(digest.position, end), True
+    digest.position = max(digest.position, end)
+    digest.is_cut = True
     digest.marks = alarm_states.newest_marks(view, digest.marks)
 
 
@@ -270,7 +283,8 @@ def _note(digest: _Digest, url: str) -> Note:
         heading = _HEADINGS[turn] + ", already closed," * (alarm.state is AlarmState.CLOSED)
         subject = f"{heading} on {alarm.twin_id}: {alarm.name}"
         return Note.of(subject, f"{heading} on {alarm.summary}", link)
-    raised, taken_back = digest.raised.total(), digest.taken_back
+    raised = digest.raised.total()
+    taken_back = digest.taken_back
     counts = [plural(raised, "new alarm")] * bool(raised)
     counts += [f"{plural(taken_back, 'alarm')} taken back"] * bool(taken_back)
     subject = "At least " * digest.is_cut + " and ".join(counts)

@@ -75,7 +75,8 @@ async def send_test_event(folder: Path, file: Path | None, name: str) -> str:
     if name not in hooks:
         detail = f"there is no webhook {excerpt(name)}, only {', '.join(hooks) or 'none'}"
         raise LedgerError(Code.BAD_REQUEST, detail)
-    hook, running = hooks[name], read_running(folder)
+    hook = hooks[name]
+    running = read_running(folder)
     if failure := await _post_test(hook, running.url if running else f"http://{DEFAULT_ADDRESS}"):
         message = f"The test of {name} has failed: {hook.host} {failure.reason}."
         remedy = "Correct the webhook's settings or its receiver, and test again."

@@ -40,10 +40,11 @@ def give(folder: Path, name: str, order: Order) -> None:
 
 def waiting(folder: Path, name: str) -> dict[Path, Order]:
     """Returns a webhook's orders by their files, or raises CONFIG_INVALID."""
-    form, files = re.compile(rf"{name}\.({'|'.join(Action)})\.([0-9]+)-([0-9]+)"), []
+    form = re.compile(rf"{name}\.({'|'.join(Action)})\.([0-9]+)-([0-9]+)")
+    files = []
     with errors_naming(folder), suppress(FileNotFoundError):
         files = os.listdir(folder)  # noqa: PTH208 - it runs for every batch
     return {
-        folder / each[0]: Order(Action(each[1]), range(int(each[2]), int(each[3])))
-        for each in filter(None, map(form.fullmatch, files))
+        folder / match[0]: Order(Action(match[1]), range(int(match[2]), int(match[3])))
+        for match in filter(None, map(form.fullmatch, files))
     }

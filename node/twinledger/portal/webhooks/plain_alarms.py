@@ -46,12 +46,14 @@ def closes_any(view: View, twin_id: str, name: str, version: int) -> bool:
 
 def decided_through(view: View, position: Position) -> Position | None:
     """Returns the block before the next event that may yet get a state; None if there is none."""
-    head, updates = read_head(view.connection), schema.updates.c
+    head = read_head(view.connection)
+    updates = schema.updates.c
     if not head.height and view.row(select(schema.rule_versions.c.rule).limit(1)) is None:
         return None  # without rules the head stays at 0, and all updates would be searched
     decided = head.height
     if head.unchecked:
-        blocks, since_us = schema.blocks.c, view.visibility.time_us - _PATIENCE_US
+        blocks = schema.blocks.c
+        since_us = view.visibility.time_us - _PATIENCE_US
         young = select(blocks.height).where(blocks.time_us > since_us)
         first = view.scalar(young.order_by(blocks.time_us, blocks.height).limit(1))
         decided = decided if first is None else min(decided, first - 1)

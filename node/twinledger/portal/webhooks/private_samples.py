@@ -34,7 +34,11 @@ def segments_in(view: View, at: Cursor) -> dict[int, CommitSegment]:
     raw = view.scalar(query.filter_by(height=at.height, transaction_index=at.index))
     body = TransactionBody.FromString(SignedTransaction.FromString(raw).body)
     numbered = enumerate(body.operations)
-    return {index: it.commit_segment for index, it in numbered if it.HasField("commit_segment")}
+    return {
+        index: operation.commit_segment
+        for index, operation in numbered
+        if operation.HasField("commit_segment")
+    }
 
 
 def notice(hook: Hook, at: Cursor, segment: CommitSegment, view: View) -> dict[str, object] | None:
@@ -71,15 +75,15 @@ def _may_hold(view: View, segment: CommitSegment, twin_ids: Iterable[str]) -> bo
     first, last = key_range(segment.root)
     return any(
         collection == segment.collection and slot_of(first) <= slot <= last
-        for each in twin_ids
-        for slot, collection in view.once((_may_hold, each), partial(_slots, view, each))
+        for twin_id in twin_ids
+        for slot, collection in view.once((_may_hold, twin_id), partial(_slots, view, twin_id))
     )
 
 
 def _slots(view: View, twin_id: str) -> list[tuple[int, str]]:
     return [
-        (series.slot(position), each.collection)
+        (series.slot(position), binding.collection)
         for series in bindings.of_twin(view, twin_id)
-        for position, each in enumerate(series.bindings)
-        if each.is_read_by(view.reader)
+        for position, binding in enumerate(series.bindings)
+        if binding.is_read_by(view.reader)
     ]

@@ -31,9 +31,10 @@ class Receiver:
     """The connection to one webhook's receiver, which is kept open between events."""
 
     def __init__(self, hook: Hook) -> None:
-        entry, url = hook.entry, httpx2.URL(hook.url)
+        entry = hook.entry
+        url = httpx2.URL(hook.url)
         self._url = url.copy_with(username=None, password=None, userinfo=b"")
-        self._signers = [Webhook(each) for each in hook.secrets]
+        self._signers = [Webhook(secret) for secret in hook.secrets]
         self._headers = {"content-type": "application/json", "user-agent": "twinledger-mirror"}
         if url.userinfo:
             credentials = b64encode(f"{url.username}:{url.password}".encode()).decode()
@@ -52,7 +53,7 @@ class Receiver:
     async def post(self, message: Message) -> Failure | None:
         """Returns None if the receiver has accepted the event."""
         now = datetime.now(UTC)
-        signatures = (each.sign(message.id, now, message.body) for each in self._signers)
+        signatures = (signer.sign(message.id, now, message.body) for signer in self._signers)
         headers = self._headers | {
             "webhook-id": message.id,
             "webhook-timestamp": str(int(now.timestamp())),

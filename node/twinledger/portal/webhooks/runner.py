@@ -75,7 +75,9 @@ class Surroundings:
             return None
         return LakeAccess(
             self.member,
-            lambda it: stack.enter_context(lake.snapshot(it.connection, it.visibility.time_us)),
+            lambda view: stack.enter_context(
+                lake.snapshot(view.connection, view.visibility.time_us)
+            ),
             not missing_library(),
             lake.folder.parent,
         )
@@ -96,7 +98,9 @@ class Runner(ABC):
 
         That is None unless the webhook is known to be new. It then waits for an `after`.
         """
-        self.hook, self._mirror, self._added_at_us = hook, mirror, added_at_us
+        self.hook = hook
+        self._mirror = mirror
+        self._added_at_us = added_at_us
         self._name = hook.entry.name
         self._loaded: Book | None = None
         self._has_marks = False
@@ -110,15 +114,17 @@ class Runner(ABC):
     @property
     def report(self) -> WebhookReport:
         """Its state now."""
-        book, newest = self._loaded, self._mirror.progress().height
+        book = self._loaded
+        newest = self._mirror.progress().height
         if book is None:
             return WebhookReport(self._name, problem=self._problem)
-        cursor, problem = book.cursor, self._problem or book.problem
+        cursor = book.cursor
+        problem = self._problem or book.problem
         height = cursor.position.whole_height if cursor.position else None
         lag = None if height is None or newest is None else max(0, newest - height)
         return WebhookReport(
             *(self._name, height, lag, self._delivered, self._failures, problem),
-            set_aside=sum(each.count for each in cursor.set_aside),
+            set_aside=sum(set_aside.count for set_aside in cursor.set_aside),
             stopped=cursor.gone is not None,
         )
 
@@ -184,7 +190,12 @@ class Runner(ABC):
             book.move_marks(await resumed(cursor.marks))
         else:
             book.move_marks(await self._ask(partial(alarm_states.first_marks, cursor=cursor)))
-        book.defer([replace(each, marks=await resumed(each.marks)) for each in cursor.deferrals])
+        book.defer(
+            [
+                replace(deferral, marks=await resumed(deferral.marks))
+                for deferral in cursor.deferrals
+            ]
+        )
 
     async def _pause(self, seconds: float | None) -> None:
         self._save_if_due()
@@ -219,7 +230,8 @@ class Runner(ABC):
 
     def _count(self, failure: Failure | None, height: int) -> None:
         """Notes how a request has ended."""
-        self._posted, self._posted_height = self._posted + 1, height
+        self._posted = self._posted + 1
+        self._posted_height = height
         self._delivered += failure is None
         self._failures += failure is not None
         if failure and failure.status == HTTPStatus.GONE:
@@ -243,7 +255,8 @@ class Runner(ABC):
 
     def _log_posts(self) -> None:
         """Logs the posts since the last time. A receiver may have read those it refused."""
-        posted, delivered = self._posted - self._logged[0], self._delivered - self._logged[1]
+        posted = self._posted - self._logged[0]
+        delivered = self._delivered - self._logged[1]
         self._logged, entry = (self._posted, self._delivered), self.hook.entry
         if posted:
             who = {"webhook": self._name, "identity": entry.identity, "address": self.hook.host}

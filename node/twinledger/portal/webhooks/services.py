@@ -135,7 +135,8 @@ class _Witness(logging.Handler):
         self.refused: dict[str, int] = {}
 
     def emit(self, record: logging.LogRecord) -> None:
-        error, text = sys.exception(), record.getMessage()
+        error = sys.exception()
+        text = record.getMessage()
         if sent := re.fullmatch("Sent Email to (.+)", text):
             self.reached.add(sent[1].lower())
         if isinstance(error, smtplib.SMTPRecipientsRefused):
@@ -158,7 +159,7 @@ def send(url: str, recipients: Sequence[str], subject: str, sentence: str, link:
     """Sends a message. A mail goes only to those of its address who are among `recipients`."""
     service = _service(url, {"link": link, "preview": escape(subject, quote=False)})
     if isinstance(service, NotifyEmail):
-        service.targets = [each for each in service.targets if each[1].lower() in recipients]
+        service.targets = [target for target in service.targets if target[1].lower() in recipients]
     body = f"{sentence}\n\n{link}\n" if isinstance(service, NotifyEmail) else sentence
     body = escape(body, quote=False) if isinstance(service, NotifySlack) else body
     _logger.setLevel(logging.DEBUG)
@@ -171,7 +172,7 @@ def send(url: str, recipients: Sequence[str], subject: str, sentence: str, link:
     if is_sent:
         return Outcome(None, is_delivered=True)
     settled = witness.reached | witness.refused.keys()
-    deferred = tuple(each for each in recipients if each not in settled)
+    deferred = tuple(recipient for recipient in recipients if recipient not in settled)
     refused_with = max(witness.refused.values(), default=None)
     return Outcome(witness.failure, bool(witness.reached), deferred, refused_with)
 

@@ -154,7 +154,7 @@ class _File(Section):
 
     @model_validator(mode="after")
     def _check(self) -> Self:
-        for name, count in Counter(each.name for each in self.webhook).items():
+        for name, count in Counter(entry.name for entry in self.webhook).items():
             if count > 1:
                 raise ValueError(f"two webhooks have the name {name}")
         return self
@@ -201,7 +201,9 @@ class Hook:
     def is_for(self, twin_ids: Sequence[str]) -> bool:
         """Returns whether its filter lets an event about these twins pass."""
         is_named = not {*self.twin_ids}.isdisjoint(twin_ids)
-        has_prefix = bool(self.prefix) and any(each.startswith(self.prefix) for each in twin_ids)
+        has_prefix = bool(self.prefix) and any(
+            twin_id.startswith(self.prefix) for twin_id in twin_ids
+        )
         return is_named or has_prefix or not (self.twin_ids or self.prefix)
 
 
@@ -211,7 +213,7 @@ def read_hooks(path: Path) -> dict[str, Hook]:
     for entry in read_settings(path, _File, text=settings_text(path)).webhook:
         try:
             names.identity(entry.identity)
-            twin_ids = tuple(names.twin_id(watched_id(each)) for each in entry.twins or ())
+            twin_ids = tuple(names.twin_id(watched_id(twin_id)) for twin_id in entry.twins or ())
             prefix = names.twin_id_prefix(escape_prefix(entry.prefix))
             authority = _authority(path.parent / entry.ca_file) if entry.ca_file else None
             hooks[entry.name] = _hook(entry, path.parent, twin_ids, prefix, authority)
@@ -260,9 +262,9 @@ def _secrets(entry: Entry, folder: Path) -> tuple[bytes, ...]:
         raise LedgerError(Code.CONFIG_INVALID, f"{file}: No such file; {_HOW_TO_MAKE}")
     words = secret_text(file, entry.secret_variable).split()
     with suppress(ValueError):
-        keys = tuple(b64decode(each.removeprefix(_SECRET_PREFIX), validate=True) for each in words)
-        are_marked = all(each.startswith(_SECRET_PREFIX) for each in words)
-        are_long = all(len(each) in _SECRET_BYTES for each in keys)
+        keys = tuple(b64decode(word.removeprefix(_SECRET_PREFIX), validate=True) for word in words)
+        are_marked = all(word.startswith(_SECRET_PREFIX) for word in words)
+        are_long = all(len(key) in _SECRET_BYTES for key in keys)
         if are_marked and are_long and 0 < len(keys) <= _SECRETS_MAX:
             return keys
     detail = f"{source} must hold one or two secrets, whsec_ and 24 to 64 bytes in base64"

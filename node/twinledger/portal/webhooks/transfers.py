@@ -114,7 +114,8 @@ def was_shown(
     if twin is None:
         return False
     then = replace(twin, owner=owner or twin.owner, model=update.model or twin.model)
-    fleet, time_us = fleet_of_twin(view.state, then), update.block_time_us
+    fleet = fleet_of_twin(view.state, then)
+    time_us = update.block_time_us
     policy = _policy_before(view, update).with_fleet(fleet, time_us)
     return Access(then.owner, policy, time_us, custodian).shows(view.reader)
 
@@ -132,7 +133,9 @@ def _policy_before(view: View, transfer: Row[Any]) -> Policy:
     has_all = len(rows) < _CHANGES_MAX and view.history_from <= 1
     rules: dict[object, Rule] = {} if has_all else {_key(each): each for each in present.rules}
     for (height, index), group in groupby(reversed(rows), lambda row: row[:2]):
-        updates = {it.operation_index: it for it in history.updates_in(view, height, index)[0]}
+        updates = {
+            update.operation_index: update for update in history.updates_in(view, height, index)[0]
+        }
         for row in group:
             change = read_operation(updates[row.operation_index].operation, WIDEST_LIMITS).value
             if isinstance(change, PutAccessRule):

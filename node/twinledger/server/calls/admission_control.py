@@ -129,7 +129,8 @@ class AdmissionControl:
         self.message_s = message_s
         self._bytes_each, self._calls_each = bytes_each, calls_each
         self._patience_s = patience_s
-        self._bytes, self._calls = FairShares(bytes_all, parties), FairShares(calls_all, parties)
+        self._bytes = FairShares(bytes_all, parties)
+        self._calls = FairShares(calls_all, parties)
         self._answered = FairShares(bytes_all // 2, parties)  # gRPC makes a copy
         self._answered_each = Counter[Hashable]()
         self._shares: dict[Hashable, _Share] = {}

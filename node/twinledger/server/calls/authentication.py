@@ -177,7 +177,8 @@ class Caller:
 
     def block_time_us(self, state: ChainReader) -> int:
         """Returns the time of a state's newest block, which most reads in a row share."""
-        height, known = state.applied_height or 0, self._authenticator.block_time
+        height = state.applied_height or 0
+        known = self._authenticator.block_time
         if known[0] != height:
             known = self._authenticator.block_time = height, state.header(height).time_us
         return known[1]

@@ -104,7 +104,8 @@ class Admission:
 
 def service_handler(service: Service, admission: Admission) -> "grpc.GenericRpcHandler[Any, Any]":
     """Returns the gRPC handler of all methods of a service, each guarded as its `@rpc` declares."""
-    proto, declared = service.DESCRIPTOR, declared_methods(type(service))
+    proto = service.DESCRIPTOR
+    declared = declared_methods(type(service))
     handlers = {
         method.name: _method_handler(
             method,
@@ -254,7 +255,8 @@ class _Measured(AsyncIterator[bytes]):
         self.expect_bytes(_HEADERS_BYTES + min(self.largest, UNREAD_BYTES))
 
     async def __anext__(self) -> bytes:
-        began_s, raw = time.monotonic(), None
+        began_s = time.monotonic()
+        raw = None
         self.expect_bytes(self.largest)
         try:
             raw = await anext(self.requests)
@@ -422,7 +424,8 @@ def _answer_stream(
     name: str, call: Callable[..., Any], interceptor: Interceptor, read: Read
 ) -> Callable[..., Any]:
     async def answer(requests: Requests, context: Context) -> AsyncIterator[bytes]:
-        refused, submissions = None, _Submissions() if interceptor.method.submits else None
+        refused = None
+        submissions = _Submissions() if interceptor.method.submits else None
         try:
             caller = interceptor.enter(context)
             measured = interceptor.measured(requests, context)

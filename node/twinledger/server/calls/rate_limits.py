@@ -46,7 +46,8 @@ class Rates:
         return LedgerError(Code.RATE_LIMITED, detail, retry_after_us=after_us)
 
     def _filled(self, identity: IdentityName, per_second: int) -> _Bucket:
-        now_s, most = self.clock_s(), max(1.0, _BURST_SECONDS * per_second)
+        now_s = self.clock_s()
+        most = max(1.0, _BURST_SECONDS * per_second)
         bucket = self._buckets.get(identity)
         if bucket is None:
             bucket = self._buckets[identity] = _Bucket(most, now_s)

@@ -129,7 +129,9 @@ def read_each[Request](
     An answer is empty if its read was refused or did not fit. The caller then makes that read in a
     call of its own, where it has the usual limits and errors.
     """
-    answers, size, ends_s = list[bytes](), 0, time.thread_time() + SHARED_SECONDS
+    answers = list[bytes]()
+    size = 0
+    ends_s = time.thread_time() + SHARED_SECONDS
     for request in requests:
         answer = b""
         if size < SHARED_BYTES and time.thread_time() < ends_s:
@@ -179,7 +181,8 @@ class ReaderThreads:
         now_s = time.monotonic()
         if height != self._small_height or now_s >= self._small_until_s:
             self._small.clear()
-            self._small_height, self._small_until_s = height, now_s + _SMALL_KEPT_SECONDS
+            self._small_height = height
+            self._small_until_s = now_s + _SMALL_KEPT_SECONDS
         # Only while nobody waits for a turn, which is never the case under a flood of reads.
         if key in self._small and not self._open and now_s >= self._loop_free_at_s:
             with suppress(ReadEnded):
@@ -193,9 +196,11 @@ class ReaderThreads:
     def _on_loop(self, read: Callable[[], bytes]) -> bytes:
         """Runs a read within the limits of a small one; such reads get half the loop at most."""
         began_s = time.monotonic()
-        _read.left, _read.scanned_bytes = _NEVER, ANSWER_BYTES_MAX - SMALL_BYTES
+        _read.left = _NEVER
+        _read.scanned_bytes = ANSWER_BYTES_MAX - SMALL_BYTES
         # Waiting counts too: each call of LevelDB may hand the interpreter to a busy thread.
-        _read.safe_until_s, _read.ends_s = began_s + SMALL_SECONDS, -math.inf
+        _read.safe_until_s = began_s + SMALL_SECONDS
+        _read.ends_s = -math.inf
         try:
             return read()
         finally:

@@ -181,8 +181,8 @@ class BackupFolder:
             StorageFailure: the disk refused.
         """
         certificates = decode_certificates(raw)
-        for each in certificates:
-            self._check_not_cut_off(each)
+        for certificate in certificates:
+            self._check_not_cut_off(certificate)
         # A node that is behind the backup knows fewer witness changes than the backup's blocks
         # contain.
         by_size = {size_of(each): each for each in read_certificates(self.path)}
@@ -244,7 +244,8 @@ class BackupFolder:
             StorageFailure: the disk refused.
         """
         entries = _entries(chunk)
-        first, last = entries[0], self.last
+        first = entries[0]
+        last = self.last
         if last is not None:
             if first.index <= last.index:
                 raise backup_invalid(f"the block of height {first.index} is there already")
@@ -274,7 +275,8 @@ class BackupFolder:
 
         Until the new epoch is longer than the backup, no block arrives that would reveal this.
         """
-        height, stored = _certified_height(certificate), self.newest_certificate
+        height = _certified_height(certificate)
+        stored = self.newest_certificate
         if stored is None or _epoch(certificate) <= _epoch(stored) or height > self.last_index:
             return
         after = _certified_height(stored)

@@ -157,7 +157,8 @@ def copy_content(old: Configuration, fresh: Configuration, chain_id: bytes) -> i
         LedgerError: DATA_IN_USE.
         StorageFailure: a disk refused.
     """
-    source, target = old.content_store(chain_id).folders, fresh.content_store(chain_id).folders
+    source = old.content_store(chain_id).folders
+    target = fresh.content_store(chain_id).folders
     with _stopped(old), as_storage_failure("copy the content"):
         return copying.add_missing(source, target)
 

@@ -83,7 +83,9 @@ async def _fetch(
 
 async def _catch_up(node: RemoteNode) -> str:
     """Waits until a node has all that is committed now. Returns why it may not, or nothing."""
-    deadline, name, height = Deadline(_CONFIRM_S), node.endpoint.name, None
+    deadline = Deadline(_CONFIRM_S)
+    name = node.endpoint.name
+    height = None
     while deadline.remaining > _AGAIN_S:
         try:
             if height is None:

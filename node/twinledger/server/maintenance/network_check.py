@@ -89,7 +89,8 @@ def _listen(
 
 def _bound(port: Port, setting: str, stack: ExitStack) -> list[socket.socket]:
     """Listens at a port's hosts. As with gRPC, one of them is enough."""
-    listeners, errors = [], []
+    listeners = []
+    errors = []
     for host in port.hosts:
         try:
             listeners.append(stack.enter_context(listening_socket(str(host), port.number, setting)))
@@ -103,14 +104,16 @@ def _bound(port: Port, setting: str, stack: ExitStack) -> list[socket.socket]:
 def _dial(resources: Resources, peer: tuple[NodeId, Dialling]) -> tuple[bool, Finding]:
     """Returns whether a peer's port accepts a connection, and what was found there."""
     node_id, dialling = peer
-    subject, address = f"to {node_id}", dialling.address
+    subject = f"to {node_id}"
+    address = dialling.address
     try:
         socket.create_connection(host_and_port(address), _CONNECT_S).close()
     except (OSError, UnicodeError) as error:
         reason = getattr(error, "strerror", None) or error
         text = f"{address}: {reason}. That node is down, or the way to it is blocked."
         return False, Finding(subject, Verdict.WARNING, text)
-    own, expected = next(iter(dialling.own), None), dialling.certificates
+    own = next(iter(dialling.own), None)
+    expected = dialling.certificates
     handshake = probe(address, expected, own)
     if expected is not None and not handshake.answered:
         text = f"{address} accepts a connection, but no node answers. It may be running this check."
@@ -124,15 +127,15 @@ def _marks(resources: Resources) -> list[bytes]:
     if resources.records.insecure:
         return [b""]
     certificates = resources.own_record().certificates
-    return [name.encode() for each in certificates for name in host_names(each.der)]
+    return [name.encode() for certificate in certificates for name in host_names(certificate.der)]
 
 
 def _first_caller(listeners: Sequence[socket.socket], marks: Sequence[bytes], wait_s: float) -> str:
     """Returns the host of the first connection that asks for this node; nothing if none comes."""
     ends_s = time.monotonic() + wait_s
     with selectors.DefaultSelector() as selector:
-        for each in listeners:
-            selector.register(each, selectors.EVENT_READ, each)
+        for listener in listeners:
+            selector.register(listener, selectors.EVENT_READ, listener)
         while (left_s := ends_s - time.monotonic()) > 0:
             for key, _ in selector.select(left_s):
                 with suppress(OSError):  # it left, or said nothing
@@ -146,7 +149,8 @@ def _first_caller(listeners: Sequence[socket.socket], marks: Sequence[bytes], wa
 
 
 def _incoming(caller: str, address: str, is_dialled: bool) -> Finding:
-    subject, silence = "from peers", f"No peer has reached me at {address}"
+    subject = "from peers"
+    silence = f"No peer has reached me at {address}"
     if caller:
         return Finding(subject, Verdict.OK, f"{caller} has reached {address}")
     if is_dialled:

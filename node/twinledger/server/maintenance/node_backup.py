@@ -155,7 +155,8 @@ def restore_node(
     if settings and settings.node.data_dir.resolve() != folder.resolve():
         require_data(settings)  # before the folder is made
     content = content_backup.unlock_content(backup, ask) if settings else None
-    certified_at_us, warnings = BackupFolder(backup).certified_at_us, doubt_warnings(backup)
+    certified_at_us = BackupFolder(backup).certified_at_us
+    warnings = doubt_warnings(backup)
     height = restore_backup(backup, folder, node_id)
     items = content_backup.restore_content(content, settings) if content and settings else None
     return RestoredNode(height, certified_at_us, items, warnings)

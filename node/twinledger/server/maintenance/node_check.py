@@ -47,7 +47,8 @@ def check_node(
         LedgerError: CONFIG_INVALID; DATA_MISSING; DATA_IN_USE if the node runs.
         StorageFailure: the disk failed or is full.
     """
-    configuration, profile = load(config), Profile.load(peers) if peers else None
+    configuration = load(config)
+    profile = Profile.load(peers) if peers else None
     data = configuration.node.data_dir.resolve()
     DataFolder.require_data(data)
     check_library()
@@ -101,7 +102,8 @@ def _folders(configuration: Configuration) -> Iterator[Finding]:
 
 def _open_files(configuration: Configuration) -> Finding:
     raise_limit()
-    limit, wanted = resource.getrlimit(resource.RLIMIT_NOFILE)[0], configuration.connections
+    limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+    wanted = configuration.connections
     try:
         shares = shares_of(wanted)
     except LedgerError as error:
@@ -113,7 +115,8 @@ def _open_files(configuration: Configuration) -> Finding:
 
 
 def _keys(resources: Resources) -> Finding:
-    record, now_us = resources.own_record(), machine_us()
+    record = resources.own_record()
+    now_us = machine_us()
     if not resources.records.insecure and (warning := validity.warning(record, now_us)):
         has_expired = validity.days_left(record, now_us) <= 0
         return Finding("data and keys", Verdict.FAILED if has_expired else Verdict.WARNING, warning)

@@ -142,8 +142,9 @@ def own_profile(config: Path) -> Profile:
     Raises:
         LedgerError: CONFIG_INVALID, KEY_EXPOSED, GENESIS_INVALID.
     """
-    settings, endpoints = load(config), own_endpoints(config)
-    certificates = tuple(each.certificate for each in endpoints if each.certificate)
+    settings = load(config)
+    endpoints = own_endpoints(config)
+    certificates = tuple(endpoint.certificate for endpoint in endpoints if endpoint.certificate)
     node = TrustedNode(settings.node.id, settings.listen.client, settings.listen.peer, certificates)
     chain_id = load_genesis(settings.node.genesis).chain_id
     return Profile(chain_id, (node,), insecure=settings.transport.insecure)

@@ -175,7 +175,8 @@ class Survivor:
         certificate = self.certificate
         if certificate is None:
             raise LedgerError(Code.NOT_CERTIFIED, f"{self.folder.node_id} holds no certificate")
-        head, stores = head_of(certificate), self.stores
+        head = head_of(certificate)
+        stores = self.stores
         with stores.chain.snapshot() as reader:
             genesis = Genesis.parse(self.folder.genesis).anchor
             changes = ChangePaths(stores.heads, genesis, partial(find_endorsement, reader))
@@ -251,7 +252,9 @@ def _lacks_certified_state(old: Survivor) -> bool:
 
 def _executed_again(old: Survivor) -> Stores:
     """Closes a working copy's stores, and returns them with a chain that is built anew."""
-    folder, committed, certified = old.folder, _committed(old.stores), _certified(old.stores)
+    folder = old.folder
+    committed = _committed(old.stores)
+    certified = _certified(old.stores)
     snapshot = folder.snapshots.newest(certified)
     if snapshot is not None and snapshot.manifest.height >= old.stores.log.oldest - 1:
         old.stores.close()
@@ -303,7 +306,8 @@ def _restore(backup: BackupFolder, certified: int, path: Path) -> None:
 
 def _check_certified(old: Survivor, certificate: bytes) -> None:
     """Raises BACKUP_INVALID unless the head is of this very chain, and provable from genesis."""
-    chain, height = old.stores.chain, head_of(certificate).height
+    chain = old.stores.chain
+    height = head_of(certificate).height
     certifiers = {change.height: change.certifier for change in set_changes(chain)}
     try:
         certifier = certifiers.get(height) or Consortium.decode(chain.consortium_at(height))
@@ -366,14 +370,16 @@ def begin_folder(
 
 def _inherit(path: Path, old: Survivor, recovery: RecoveryFile) -> int:
     """Fills an empty data folder from a survivor, and executes it; returns its last height."""
-    entries, fork = _inherited_entries(old, recovery), recovery.fork.height
+    entries = _inherited_entries(old, recovery)
+    fork = recovery.fork.height
     if old.stores.log.oldest > 1:
         begin_with(path, old.folder.genesis, _snapshot(old, fork))
     with (
         DataFolder.open(path, min_free_bytes=1, reserve_bytes=RESERVE_BYTES) as folder,
         closing(folder.open_stores()) as stores,
     ):
-        log, last = stores.log, stores.log.last_index()
+        log = stores.log
+        last = stores.log.last_index()
         previous = Position(last, log.term(last), log.hash(last))
         for batch in batches(followers(previous, (e for e in entries if e.index > last))):
             _write(stores, batch)
@@ -409,8 +415,10 @@ def _inherited_entries(old: Survivor, recovery: RecoveryFile) -> Iterator[Entry]
 
 
 def _opening(old: Survivor, fork: int, configuration: Configuration) -> Entry:
-    log, index = old.stores.log, Index(fork)
-    term, kind = Term(log.term(index) + 1), EntryKind.CONFIGURATION
+    log = old.stores.log
+    index = Index(fork)
+    term = Term(log.term(index) + 1)
+    kind = EntryKind.CONFIGURATION
     return make_entry(log.hash(index), Index(fork + 1), term, kind, configuration.encode())
 
 
@@ -438,9 +446,11 @@ def make_statement(data: Path, signer: Identity | MessageSigner) -> SignedStatem
     """
     signers: dict[str, MessageSigner]
     if isinstance(signer, Identity):
-        signers, member = {signer.name: signer.key}, MemberName(signer.name.partition("/")[0])
+        signers = {signer.name: signer.key}
+        member = MemberName(signer.name.partition("/")[0])
     else:
-        signers, member = {LOG_LINE: signer}, None
+        signers = {LOG_LINE: signer}
+        member = None
     with survivor(data) as old:
         statement = old.statement(member)
         signed = SignedStatement.parse(build_statement(statement, signers))
@@ -461,7 +471,8 @@ def make_draft(
     with survivor(data) as old:
         old.check_unused(joins)
         fork = old.fork()
-        epoch, chain_id = old.consortium_at(fork.height).epoch + 1, old.folder.chain_id
+        epoch = old.consortium_at(fork.height).epoch + 1
+        chain_id = old.folder.chain_id
     recovery = draft(chain_id, epoch, fork, statements, joins)
     judge_content(recovery, at_fork(recovery).consortium, chain_id)
     return recovery
@@ -579,7 +590,8 @@ def make_folder(
     raw = founding.raw
     if founding.chain_id != recovery.chain_id:
         raise LedgerError(Code.GENESIS_MISMATCH, f"{genesis} is not that of the recovery")
-    member, chain_id = owner_of(record.node_id), recovery.chain_id
+    member = owner_of(record.node_id)
+    chain_id = recovery.chain_id
     if backup:
         require_member(backup, member)
     holders = [] if no_content else _holders(data, old_config, member, chain_id)
@@ -640,8 +652,8 @@ def _require_no_content(member: str, old: Survivor | None, fork: int) -> None:
 
 
 def _record(recovery: RecoveryFile, join: JoinFile) -> Node:
-    for each in recovery.members:
-        if each.raw == join.raw:
+    for member in recovery.members:
+        if member.raw == join.raw:
             return join.member.nodes[0]
     detail = f"it does not hold the join file of {join.member.nodes[0].node_id}"
     raise LedgerError(Code.RECOVERY_INVALID, detail)

@@ -104,7 +104,8 @@ class BlindRules:
         related = (related_path(it) for it in definition.paths if it.startswith(RELATED))
         paths = [path for name, path in related if along in (name, None)]
         return [
-            (version, it) for it in series_at(definition.watched_paths if along == _OWN else paths)
+            (version, series)
+            for series in series_at(definition.watched_paths if along == _OWN else paths)
         ]
 
     def _twins(self, twin_ids: Iterable[str]) -> Iterator[TwinRecord]:
@@ -117,13 +118,13 @@ class BlindRules:
 
     def _listed(self, prefix: bytes) -> Iterator[TwinRecord]:
         keys = self._state.keys_after(prefix, b"", _TWINS_MAX)
-        return self._twins(each.removeprefix(prefix).decode() for each in keys)
+        return self._twins(key.removeprefix(prefix).decode() for key in keys)
 
     def _around(self, twin: TwinRecord) -> Iterator[tuple[str, TwinRecord]]:
         """Yields the twins whose rules may read a twin, each with its relationship to that."""
         yield _OWN, twin
         for name, source_id in [*islice(self._state.incoming(twin.twin_id), self._twins_left)]:
-            yield from ((name, each) for each in self._twins([source_id]))
+            yield from ((name, record) for record in self._twins([source_id]))
 
     def _of_twin(self, twin: TwinRecord) -> _Reads:
         """Yields the reads of a twin's public series."""
@@ -143,9 +144,13 @@ class BlindRules:
 
     def _of_binding(self, message: BindSeries) -> _Reads:
         if twin := find_twin(self._state, TwinId(message.twin_id)):
-            decide, caller = self._visibility.access(twin).decide, self._visibility.reader
+            decide = self._visibility.access(twin).decide
+            caller = self._visibility.reader
             for version, series in (it for it in self._of_twin(twin) if it[1] in message.series):
-                if any(decide(caller, it, series_leaf_key(series)).allowed for it in Permission):
+                if any(
+                    decide(caller, permission, series_leaf_key(series)).allowed
+                    for permission in Permission
+                ):
                     yield version, series
         elif (model := self._created.get(message.twin_id)) is not None:
             for version, member in (
@@ -187,7 +192,9 @@ class BlindRules:
         return twin.model if twin and twin.owner == self._member else ""
 
     def _of_rule(self, version: str) -> _Reads:
-        state, own, related = self._state, self._reads(version, _OWN), self._reads(version, None)
+        state = self._state
+        own = self._reads(version, _OWN)
+        related = self._reads(version, None)
         if find_default(state, self._member, self._model_of(version)):
             yield from own
         sort, _, scope = self._definition(version).scope.partition("/")

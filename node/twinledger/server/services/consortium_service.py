@@ -110,7 +110,8 @@ class ConsortiumService:
     @rpc(Audience.IDENTITIES, FIELDS)
     def list_models(self, request: pb.ListModelsRequest) -> pb.ListModelsResponse:
         """Returns a page of models."""
-        size, room = page_size(request.page_size), _PAGE_BYTES
+        size = page_size(request.page_size)
+        room = _PAGE_BYTES
         with self.chain.snapshot() as state:
             page = pb.ListModelsResponse(height=state.applied_height or 0)
             for _, raw in state.scan_after(model_key(request.prefix), model_key(request.after_id)):
@@ -124,9 +125,10 @@ class ConsortiumService:
     @rpc(Audience.IDENTITIES, FIELDS)
     def list_rules(self, request: pb.ListRulesRequest) -> pb.ListRulesResponse:
         """Returns the records of one rule, or of a page of rules."""
-        size, room = page_size(request.page_size), _PAGE_BYTES
+        size = page_size(request.page_size)
+        room = _PAGE_BYTES
         with self.chain.snapshot() as state:
-            members = [each.name for each in load_consortium(state).members]
+            members = [member.name for member in load_consortium(state).members]
             page = pb.ListRulesResponse(height=state.applied_height or 0)
             page.records.add(key=CONSORTIUM_KEY, value=state.get(CONSORTIUM_KEY))
             for number, rule in enumerate(_rule_names(state, request)):

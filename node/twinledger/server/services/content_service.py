@@ -107,7 +107,9 @@ class ContentService:
         if len(request.references) > REFERENCES_MAX:
             raise LedgerError(Code.BAD_REQUEST, f"at most {REFERENCES_MAX} references")
         holdings = self.holdings
-        references = [Reference.from_message(each) for each in request.references]
+        references = [
+            Reference.from_message(content_reference) for content_reference in request.references
+        ]
         errors: dict[Reference, LedgerError] = {}
 
         def open_all(state: ChainReader) -> _Opened:
@@ -128,7 +130,8 @@ class ContentService:
         self, request: pb.GetContentStatusRequest, caller: Caller
     ) -> pb.GetContentStatusResponse:
         """Returns the statement of each present and former holder."""
-        twin_id, path = names.twin_id(request.twin_id), content_path(request.path)
+        twin_id = names.twin_id(request.twin_id)
+        path = content_path(request.path)
         with self.holdings.stream(caller.sender):
             await self.holdings.notifier.reached(request.min_height)
             await self.holdings.check(
@@ -167,7 +170,8 @@ class ContentService:
         references: Sequence[Reference],
         fetch_errors: dict[Reference, LedgerError],
     ) -> _Opened:
-        opened, size = _Opened(), 0
+        opened = _Opened()
+        size = 0
         for reference in references:
             try:
                 require_reader(visibility, reference, self.holdings.member)
@@ -209,12 +213,14 @@ def _held_page(state: ChainReader, member: str, after: str) -> pb.ListHeldRespon
         twin_id, _, path = key.decode().partition("/")
         content = find_content(state, twin_id, path)
         if content is not None and member in content.present_holders:
-            others = [each for each in content.present_holders if each in other_members]
+            others = [holder for holder in content.present_holders if holder in other_members]
             page.paths.add(twin_id=twin_id, path=path, other_holders=others)
     for _, raw in () if after else state.scan(COLLECTIONS):
         collection = collections.Collection.decode(raw)
         if collection.day_bits and is_holder(collection.readers, member):
-            is_shared = any(is_holder(collection.readers, each) for each in other_members)
+            is_shared = any(
+                is_holder(collection.readers, other_member) for other_member in other_members
+            )
             page.shared_collections += is_shared
             page.sole_collections += not is_shared
     return page

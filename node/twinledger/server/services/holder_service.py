@@ -55,7 +55,8 @@ class HolderService:
         """Fetches staged content from the caller, for as long as the caller waits for that."""
         holdings, hello = self.holdings, request.hello
         member = await self._admit(hello, certificate, request.min_height, fresh=True)
-        staged, now_us = Staged.from_message(request.content), holdings.clock.now_us()
+        staged = Staged.from_message(request.content)
+        now_us = holdings.clock.now_us()
         with holdings.stream(member):
             await holdings.check(
                 member, lambda state: require_offer(state, staged, member, holdings.member, now_us)

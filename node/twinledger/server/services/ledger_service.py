@@ -191,7 +191,8 @@ class LedgerService:
     async def get_head(self, request: pb.GetHeadRequest) -> pb.GetHeadResponse:
         """Returns the newest executed block's header."""
         await self.notifier.reached(request.min_height)
-        header, certificate = self.chain.header(self.notifier.height), self.heads.certificate
+        header = self.chain.header(self.notifier.height)
+        certificate = self.heads.certificate
         return pb.GetHeadResponse(
             chain_id=self.chain_id,
             header=header.encode(),
@@ -289,7 +290,8 @@ class LedgerService:
     def _render(self, caller: Caller, results: list[Result]) -> pb.SubmitStreamResponse:
         """Returns the response with these results. A shared error is rendered once."""
         response = pb.SubmitStreamResponse()
-        add, errors = response.results.add, dict[LedgerError, pb.Error]()
+        add = response.results.add
+        errors = dict[LedgerError, pb.Error]()
         certified_height, reader = self.notifier.certified_height, caller.record
         for sequence, transaction_id, outcome in results:
             if isinstance(outcome, LedgerError):
@@ -305,7 +307,8 @@ class LedgerService:
     def _status(
         self, caller: Caller, transaction_id: TransactionId, status: SubmissionStatus | None
     ) -> pb.TransactionStatus:
-        message, certified_height = pb.TransactionStatus(), self.notifier.certified_height
+        message = pb.TransactionStatus()
+        certified_height = self.notifier.certified_height
         render_status(message, transaction_id, status, certified_height, caller.record)
         return message
 

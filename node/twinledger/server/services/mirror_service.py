@@ -211,7 +211,8 @@ def _add_changes(
 
 def _records(state: ChainReader, after: bytes) -> tuple[bytes, bytes | None]:
     """Returns the message of the records after a key, and its last key; None at the state's end."""
-    message, room = pb.StreamStateResponse(height=state.applied_height or 0), MESSAGE_BYTES
+    message = pb.StreamStateResponse(height=state.applied_height or 0)
+    room = MESSAGE_BYTES
     for key, value in state.scan_after(b"", after):
         message.records.add(key=key, value=value)
         room -= len(key) + len(value)

@@ -42,14 +42,16 @@ class OpenLegs:
         return pb.FindOpenLegsResponse(legs=[*map(self._of_leg, asked)])
 
     def _of_leg(self, asked: pb.AskedLeg) -> pb.OpenLeg:
-        twin_id, series = names.twin_id(asked.twin_id), names.path(asked.series, PATH_DEPTH_MAX)
+        twin_id = names.twin_id(asked.twin_id)
+        series = names.path(asked.series, PATH_DEPTH_MAX)
         if (binding := self._terms.visible_binding(twin_id, series, asked.binding)) is None:
             return pb.OpenLeg(before_us=CALENDAR_END_US)
         if binding.custodian in ("", binding.owner):
             return pb.OpenLeg()
         (first,) = load_entries(self._state, twin_id, [1])
         handed_us = first.origin.block_time_us if first.kind.is_report else first.since_us
-        from_us, end_us = max(binding.from_us, asked.earliest_us), min(binding.to_us, handed_us)
+        from_us = max(binding.from_us, asked.earliest_us)
+        end_us = min(binding.to_us, handed_us)
         if first.giver != binding.custodian or end_us <= from_us:
             return pb.OpenLeg()
         if twin_id not in self._purchases:
@@ -62,9 +64,11 @@ class OpenLegs:
 
     def _purchase_us(self, twin_id: str, first: CustodyEntry) -> int | None:
         """Returns the time of the last sale before a first entry, or 0; None if it cannot tell."""
-        end, work_max = (first.origin.height, first.origin.index), self._work + _WORK_MAX
+        end = (first.origin.height, first.origin.index)
+        work_max = self._work + _WORK_MAX
         bought_us: int | None = 0
-        version, seen = 0, (0, 0)
+        version = 0
+        seen = (0, 0)
         while self._work < work_max and (updates := self._state.updates(twin_id, version, 1)):
             self._work += _UPDATE_WORK
             height, index = position = updates[0].height, updates[0].transaction_index
@@ -79,7 +83,8 @@ class OpenLegs:
                     bought_us = self._state.header(height).time_us
             if position == end:
                 return bought_us
-            version, seen = updates[0].version, position
+            version = updates[0].version
+            seen = position
         return None
 
     def _sales_in(self, twin_id: str, height: int, index: int) -> int:
@@ -90,6 +95,6 @@ class OpenLegs:
             self._work += len(self._receipts[height])
         events = Receipt.decode(self._receipts[height][index]).events
         self._work += len(events)
-        kinds = (it.kind for it in events if it.subject == twin_id)
-        before = takewhile(lambda it: it not in _ENTRY_EVENTS, kinds)
-        return sum(it is EventKind.TWIN_TRANSFERRED for it in before)
+        kinds = (event.kind for event in events if event.subject == twin_id)
+        before = takewhile(lambda kind: kind not in _ENTRY_EVENTS, kinds)
+        return sum(kind is EventKind.TWIN_TRANSFERRED for kind in before)

@@ -186,7 +186,9 @@ class OperatorService:
         response.evidence_count = len(keeper.suspicions.evidence)
         if certificate is not None:
             response.certified_height = certificate.checkpoint.height
-            response.certified_at_s = min(each.timestamp_s for each in certificate.cosignatures)
+            response.certified_at_s = min(
+                cosignature.timestamp_s for cosignature in certificate.cosignatures
+            )
         if keeper.signing.signed is not None:
             response.signed_height = keeper.signing.signed.height
 
@@ -210,7 +212,8 @@ class OperatorService:
 
     def _peers(self) -> list[pb.PeerStatus]:
         progress, clock = self.replica.core.progress, self.replica.clock
-        ahead_us, round_trips = clock.ahead_us(), clock.round_trips()
+        ahead_us = clock.ahead_us()
+        round_trips = clock.round_trips()
         return [
             pb.PeerStatus(
                 node_id=peer.node_id,
@@ -227,7 +230,8 @@ class OperatorService:
         ]
 
     def _warnings(self, block_time_us: int) -> list[str]:
-        consortium, clock = load_consortium(self.resources.stores.chain), self.replica.clock
+        consortium = load_consortium(self.resources.stores.chain)
+        clock = self.replica.clock
         refusals = (self.monitors.drain.refusal(), self.monitors.disk.refusal())
         warnings = [refusal.message for refusal in refusals if refusal]
         reachability = self.monitors.reachability
@@ -263,7 +267,8 @@ class OperatorService:
         """Returns warnings if Raft's voters differ from the nodes that the ledger names."""
         agreed = agreed_nodes(load_consortium(self.resources.stores.chain))
         ordering = set(self.replica.core.configuration.voters)
-        missing, left = sorted(agreed - ordering), sorted(ordering - agreed)
+        missing = sorted(agreed - ordering)
+        left = sorted(ordering - agreed)
         warnings = []
         if missing:
             warnings.append(f"On the ledger, but without a vote in ordering: {', '.join(missing)}.")

@@ -118,7 +118,8 @@ class Outcomes:
 
     def _ahead(self) -> list[bytes]:
         """Returns the queued transactions to prepare next: at least one."""
-        raws, size = list[bytes](), 0
+        raws = list[bytes]()
+        size = 0
         for _, raw, _, _ in islice(self._offered, _AHEAD):
             size += len(raw)
             if raws and size > _AHEAD_BYTES:
@@ -184,7 +185,8 @@ class Outcomes:
             outcome = self._results[count][2]
             parts += 1 + (len(outcome.receipt.events) if isinstance(outcome, Settled) else 0)
             count += 1
-        known, self._results = self._results[:count], self._results[count:]
+        known = self._results[:count]
+        self._results = self._results[count:]
         self._changed.set()
         return known
 

@@ -22,7 +22,7 @@ def check_paths(
     state: CountedState, request: pb.CheckPathsRequest, member: str
 ) -> pb.CheckPathsResponse:
     """Returns the status of each path for a writer of a member."""
-    if max(len(request.twins), sum(len(each.paths) for each in request.twins)) > _PATHS_MAX:
+    if max(len(request.twins), sum(len(paths.paths) for paths in request.twins)) > _PATHS_MAX:
         raise LedgerError(Code.BAD_REQUEST, f"at most {_PATHS_MAX:,} paths")
     statuses: list[pb.PathStatus.ValueType] = []
     for twin in request.twins:
@@ -43,7 +43,8 @@ def _status(
 ) -> pb.PathStatus.ValueType:
     # A path that is invalid or too deep is not refused here: it may lie below a private one.
     top, *segments = path.split("/", PATH_DEPTH_MAX + 1)[: PATH_DEPTH_MAX + 1]
-    name, is_sample = PropertyPath("/".join(segments)), top == _SERIES
+    name = PropertyPath("/".join(segments))
+    is_sample = top == _SERIES
     if not is_sample and top not in Section:
         raise LedgerError(Code.BAD_REQUEST, "a path begins with reported, desired or telemetry")
     if is_sample and (has_private_model or tallies.is_private_series(state, twin_id, name)):

@@ -80,7 +80,8 @@ class PeerProofs:
 
 
 def _value(snapshot: ChainSnapshot, key: bytes, height: int) -> pb.StateValue:
-    proofs, leaves = ChainProofs(snapshot), tuple[TwinLeaf, ...]()
+    proofs = ChainProofs(snapshot)
+    leaves = tuple[TwinLeaf, ...]()
     if key.startswith(TWINS):
         try:
             twin_id = TwinId(key[len(TWINS) :].decode("ascii"))

@@ -181,10 +181,14 @@ class PeerService:
         requests: AsyncIterator[pb.ExchangeRequest],
         certificate: bytes | None,
     ) -> None:
-        previous, cost_s, beat = None, 0.0, None
+        previous = None
+        cost_s = 0.0
+        beat = None
         async for request in requests:
             if request is not previous:
-                previous, cost_s, beat = request, _cost_s(request), None
+                previous = request
+                cost_s = _cost_s(request)
+                beat = None
             await self._turn(self.stream_quota, sender, cost_s)
             self.resources.records.check(sender, certificate)
             self._note_heard(sender, time.monotonic())
@@ -267,7 +271,8 @@ class PeerService:
         self, request: pb.GetConsistencyRequest, certificate: bytes | None
     ) -> bytes:
         """Returns the consistency proof between two heads."""
-        node, first = recognize(self.resources, request.hello, certificate), request.first_size
+        node = recognize(self.resources, request.hello, certificate)
+        first = request.first_size
         return await self._read_for(node, self.proofs.consistency, first, request.second_size)
 
     @rpc(Audience.NODES, FIELDS)

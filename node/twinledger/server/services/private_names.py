@@ -63,7 +63,8 @@ def _series(state: ChainReader, member: str) -> Iterator[tuple[str, str]]:
         collection.id for collection in collections if member in named_holders(collection.readers)
     }
     for key, raw in _bounded(state.scan(PRIVATE_TWINS)):
-        twin_id, twin = TwinId(key.removeprefix(PRIVATE_TWINS).decode()), PrivateTwin.decode(raw)
+        twin_id = TwinId(key.removeprefix(PRIVATE_TWINS).decode())
+        twin = PrivateTwin.decode(raw)
         if held.intersection(twin.collections) or load_twin(state, twin_id).owner == member:
             yield from ((twin_id, series) for series in twin.series)
 

@@ -99,7 +99,7 @@ class Proving:
             permitted = self._permitted(request.under_size, certificate, reader, caller)
             claims = read_each(
                 request.twins[:allowed],
-                lambda each: encode_claim(permitted.claim("twin", each)),
+                lambda claim: encode_claim(permitted.claim("twin", claim)),
             )
         return pb.ProveTwinsResponse(claims=claims + [b""] * (len(request.twins) - allowed))
 

@@ -82,7 +82,9 @@ def render_receipt(message: block_pb2.Receipt, settled: Settled, reader: Identit
     add = message.events.add
     for source in receipt.events:
         event = add()
-        event.kind, event.subject, event.version = source.kind, source.subject, source.version
+        event.kind = source.kind
+        event.subject = source.subject
+        event.version = source.version
         if source.effect:
             event.effect = source.effect
     if refusal is not None:
@@ -91,12 +93,14 @@ def render_receipt(message: block_pb2.Receipt, settled: Settled, reader: Identit
         message.fields.update(derived_fields(message.code, message.detail))
         if refusal.failed_operation is not None:
             message.failed_operation = refusal.failed_operation
-    for each in settled.rule_refusals:
+    for rule_refusal in settled.rule_refusals:
         # They may come from another node's snapshot, and no hash vouches for the position.
-        if each.failed_operation is not None and each.failed_operation < len(message.events):
-            event = message.events[each.failed_operation]
-            event.code = each.code
-            event.detail = each.detail if reader.role in READ_ALL else ""
+        if rule_refusal.failed_operation is not None and rule_refusal.failed_operation < len(
+            message.events
+        ):
+            event = message.events[rule_refusal.failed_operation]
+            event.code = rule_refusal.code
+            event.detail = rule_refusal.detail if reader.role in READ_ALL else ""
 
 
 def block_message(block: StoredBlock) -> block_pb2.Block:
@@ -136,7 +140,8 @@ def twin_message(twin: TwinRecord, leaves: Iterable[tuple[bytes, bytes]]) -> twi
     One leaf at a time, within the limits of the read: a byte of a record can be an item of a list,
     so the leaves that a read may scan can take minutes and gigabytes to render.
     """
-    message, origins = summary_message(twin), dict[Origin, twin_service_pb2.Origin]()
+    message = summary_message(twin)
+    origins = dict[Origin, twin_service_pb2.Origin]()
     for key, raw in leaves:
         check_read(0)
         field, item = read_leaf(twin.twin_id, key, raw)
@@ -144,7 +149,7 @@ def twin_message(twin: TwinRecord, leaves: Iterable[tuple[bytes, bytes]]) -> twi
             _add_property(message, item, origins)
         else:
             getattr(message, field).append(_LEAF_MESSAGES[field](item))
-    message.commands.sort(key=lambda each: each.number)
+    message.commands.sort(key=lambda command: command.number)
     return message
 
 
@@ -206,7 +211,7 @@ def content_message(content: Content) -> twin_service_pb2.ContentRecord:
         origin=origin_message(content.origin),
         readers=content.readers,
         provider=content.provider,
-        holders=[twin_service_pb2.ContentHolder(**asdict(each)) for each in content.holders],
+        holders=[twin_service_pb2.ContentHolder(**asdict(holder)) for holder in content.holders],
         erased_through=content.erased_through,
         erasure=None if content.erasure is None else origin_message(content.erasure),
     )
@@ -217,9 +222,9 @@ def private_series_message(series: PrivateSeries) -> twin_service_pb2.PrivateSer
     message = twin_service_pb2.PrivateSeriesRecord(
         name=series.name, number=series.number, origin=origin_message(series.origin)
     )
-    for each in series.bindings:
-        fields = {name: getattr(each, name) for name in each.__match_args__}
-        fields["removed"] = [{"reader": name, "height": height} for name, height in each.removed]
+    for binding in series.bindings:
+        fields = {name: getattr(binding, name) for name in binding.__match_args__}
+        fields["removed"] = [{"reader": name, "height": height} for name, height in binding.removed]
         message.bindings.add(**fields)
     return message
 
@@ -275,8 +280,10 @@ def member_message(member: Member) -> consortium_service_pb2.Member:
                 witness_key=node.witness_key,
                 log_key=node.log_key,
                 certificates=[
-                    governance_pb2.NodeCertificate(der=each.der, valid_until_us=each.valid_until_us)
-                    for each in node.certificates
+                    governance_pb2.NodeCertificate(
+                        der=certificate.der, valid_until_us=certificate.valid_until_us
+                    )
+                    for certificate in node.certificates
                 ],
                 disqualified=node.disqualified,
             )

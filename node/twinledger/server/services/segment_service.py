@@ -44,7 +44,7 @@ class SegmentService:
     ) -> pb.FindLatestResponse:
         """Returns the latest sample of each private series of a twin."""
         search = partial(LatestSearch, request.twin_id, self._ruled_out)
-        return await self.series.run(caller, lambda it: search(it).run(), request.min_height)
+        return await self.series.run(caller, lambda files: search(files).run(), request.min_height)
 
     @rpc(Audience.PER_CALLER, TRANSACTIONS)
     async def get_write_terms(
@@ -55,7 +55,7 @@ class SegmentService:
         caller.recheck()
         return await self.holdings.check(
             caller.sender,
-            lambda it: WriteTerms(it, request, caller.record, caller.now_us()).answer(),
+            lambda reader: WriteTerms(reader, request, caller.record, caller.now_us()).answer(),
         )
 
     @rpc(Audience.PER_CALLER, FIELDS)
@@ -65,7 +65,7 @@ class SegmentService:
         """Returns whether a transaction has added a segment."""
         await self.holdings.fresh()
         answer = await self.holdings.check(
-            caller.sender, lambda it: is_committed(it, self.segments.held, request)
+            caller.sender, lambda reader: is_committed(reader, self.segments.held, request)
         )
         return write_terms_pb2.FindSegmentResponse(is_committed=answer)
 
@@ -76,7 +76,7 @@ class SegmentService:
         """Returns the rules that would read a private series."""
         await self.holdings.fresh()
         return await self.holdings.check(
-            caller.sender, lambda it: BlindRules(visibility_of(caller, it)).answer(request)
+            caller.sender, lambda reader: BlindRules(visibility_of(caller, reader)).answer(request)
         )
 
     @rpc(Audience.PER_CALLER, TRANSACTIONS)
@@ -88,7 +88,7 @@ class SegmentService:
         caller.recheck()
         asker = write_terms_pb2.GetWriteTermsRequest(), caller.record, caller.now_us()
         return await self.holdings.check(
-            caller.sender, lambda it: OpenLegs(WriteTerms(it, *asker)).answer(request)
+            caller.sender, lambda reader: OpenLegs(WriteTerms(reader, *asker)).answer(request)
         )
 
     @rpc(Audience.PER_CALLER, CHUNK_BYTES + FIELDS)

@@ -96,8 +96,10 @@ def simulate_signed(
     is_public: bool = True,
 ) -> tuple[pb.SimulateResponse, bool]:
     """Simulates for any authors. Also returns whether no twin that it met can have been hidden."""
-    state, agreed = _ReadableState(visibility), load_consortium(visibility.state)
-    height, time_us = (visibility.state.applied_height or 0) + 1, visibility.time_us
+    state = _ReadableState(visibility)
+    agreed = load_consortium(visibility.state)
+    height = (visibility.state.applied_height or 0) + 1
+    time_us = visibility.time_us
     judge = BlockJudge(OwnState(state), height, time_us, chain_id, agreed)
     transaction = _transaction(operations, authors, visibility, chain_id, agreed.limits)
     judge.execute(Prepared(transaction.raw, transaction, None, agreed.limits))
@@ -146,7 +148,11 @@ def _private_null(
         twin_id, path = value.twin_id, value.change.rule_path
         if value.change.value is None and is_private(state, value):
             access = visibility.access(load_twin(state, twin_id))
-            may = {each for each in Permission if access.decide(caller, each, path).allowed}
+            may = {
+                permission
+                for permission in Permission
+                if access.decide(caller, permission, path).allowed
+            }
             is_erased = not tallies.meets_content(state, twin_id, path, erased=False)
             releases = is_public and is_erased and Permission.ADMINISTER in may
             records = access.decide(caller, Permission.WRITE, f"telemetry/{value.change.path}")
@@ -161,15 +167,16 @@ def _series_nulls(
     """Yields the nulls with the name of a private series. A pair of them asks about a sample."""
     state, caller = visibility.state, visibility.reader
     values = plain_values(transaction.operations) if tallies.has_private(state) else ()
-    nulls = [each for each in values if each.change.value is None]
-    sections = Counter((each.operation, each.change.path) for each in nulls)
+    nulls = [plain_value for plain_value in values if plain_value.change.value is None]
+    sections = Counter((plain_value.operation, plain_value.change.path) for plain_value in nulls)
     for value in nulls:
         twin_id, name = value.twin_id, value.change.path
         if sections[value.operation, name] == 1 and has_private_name(state, value):
-            access, path = visibility.access(load_twin(state, twin_id)), f"telemetry/{name}"
-            rights = [(each, path) for each in Permission]
+            access = visibility.access(load_twin(state, twin_id))
+            path = f"telemetry/{name}"
+            rights = [(permission, path) for permission in Permission]
             rights.append((Permission.WRITE, value.change.rule_path))
-            if any(access.decide(caller, *each).allowed for each in rights):
+            if any(access.decide(caller, *right).allowed for right in rights):
                 yield value.operation, f"a private series has the name {name} of {twin_id}"
 
 

@@ -118,7 +118,8 @@ class TwinService:
     async def get_twin(self, request: pb.GetTwinRequest, caller: Caller) -> bytes:
         """Returns one twin with its properties and relationships."""
         await self.notifier.reached(request.min_height)
-        height, read = self.chain.applied_height, partial(self._twin, request, caller)
+        height = self.chain.applied_height
+        read = partial(self._twin, request, caller)
         return await self.readers.run_small(caller.sender, request, height, read)
 
     @rpc(Audience.PER_CALLER, FIELDS, repeats=True)
@@ -138,10 +139,15 @@ class TwinService:
 
     def _shared(self, request: pb.GetTwinsRequest, allowed: int, caller: Caller) -> bytes:
         with self.chain.snapshot() as state:
-            visibility, height = visibility_of(caller, state), state.applied_height or 0
+            visibility = visibility_of(caller, state)
+            height = state.applied_height or 0
             answers = read_each(
                 request.requests[:allowed],
-                lambda each: _read_twin(visibility, each) if each.min_height <= height else b"",
+                lambda twin_request: (
+                    _read_twin(visibility, twin_request)
+                    if twin_request.min_height <= height
+                    else b""
+                ),
             )
         answers += [b""] * (len(request.requests) - allowed)
         responses = map(pb.GetTwinResponse.FromString, answers)
@@ -191,7 +197,8 @@ class TwinService:
         return await self.readers.run(caller.sender, self._totals, request, caller)
 
     def _totals(self, request: pb.GetTotalsRequest, caller: Caller) -> bytes:
-        keys, is_list = _totals_keys(request), request.hourly or bool(request.periods)
+        keys = _totals_keys(request)
+        is_list = request.hourly or bool(request.periods)
         twin_id, name, _ = keys[0]
         with self.chain.snapshot() as state:
             visibility = visibility_of(caller, state)
@@ -216,7 +223,9 @@ class TwinService:
         """Yields every update after a cursor."""
         if len(request.twin_ids) > WATCHED_MAX:
             raise LedgerError(Code.BAD_REQUEST, f"at most {WATCHED_MAX} twins; use a prefix")
-        clock, sent_s, sent_height = asyncio.get_running_loop().time, -inf, -1
+        clock = asyncio.get_running_loop().time
+        sent_s = -inf
+        sent_height = -1
         position = self._start(request)
         with self.watchers.watching(
             request.twin_ids, request.prefix, segments=request.segments
@@ -229,11 +238,13 @@ class TwinService:
                         caller.sender, self._next, watcher, caller, position, newest
                     )
                     if raw:
-                        sent_s, sent_height = clock(), position.height - 1
+                        sent_s = clock()
+                        sent_height = position.height - 1
                         yield raw
                         continue
                 if position.height - 1 > sent_height and clock() - sent_s >= self.cursor_every_s:
-                    sent_s, sent_height = clock(), position.height - 1
+                    sent_s = clock()
+                    sent_height = position.height - 1
                     yield pb.WatchResponse(cursor=_cursor_after(sent_height)).SerializeToString()
                 if position.height > newest:
                     updated_at = await watcher.updated(self.cursor_every_s)
@@ -309,10 +320,12 @@ class TwinService:
     def _twin_rules(self, request: pb.GetTwinRulesRequest, caller: Caller) -> bytes:
         with self.chain.snapshot() as state:
             visibility = visibility_of(caller, state)
-            twin_id, height = names.twin_id(request.twin_id), state.applied_height or 0
+            twin_id = names.twin_id(request.twin_id)
+            height = state.applied_height or 0
             if request.as_writer:
                 return serialized(rules_for_writer(visibility, twin_id, height))
-            twin, reads_all = visibility.load(twin_id), visibility.reads_all_of(twin_id)
+            twin = visibility.load(twin_id)
+            reads_all = visibility.reads_all_of(twin_id)
             rules = twin_rules(state, twin, request.moves, with_progress=reads_all)
             return serialized(pb.GetTwinRulesResponse(rules=rules, height=height))
 
@@ -335,10 +348,11 @@ def _totals_keys(request: pb.GetTotalsRequest) -> list[TotalsKey]:
     if request.hourly or len(request.periods) > PERIODS_MAX:
         raise LedgerError(Code.BAD_REQUEST, f"at most {PERIODS_MAX:,} periods, and without hourly")
     periods = [*map(Period.parse, request.periods)]
-    if any(each.from_us < from_us or each.to_us > to_us for each in periods):
+    if any(period.from_us < from_us or period.to_us > to_us for period in periods):
         raise LedgerError(Code.BAD_REQUEST, "a period lies outside the range")
-    twin_id, series = names.twin_id(request.twin_id), names.path(request.series, PATH_DEPTH_MAX)
-    return [TotalsKey(twin_id, series, each) for each in periods]
+    twin_id = names.twin_id(request.twin_id)
+    series = names.path(request.series, PATH_DEPTH_MAX)
+    return [TotalsKey(twin_id, series, period) for period in periods]
 
 
 def _cursor_after(height: int) -> pb.Cursor:
@@ -368,7 +382,8 @@ def _concerns_watch(
 
 def _read_twin(visibility: Visibility[ChainReader], request: pb.GetTwinRequest) -> bytes:
     """Returns the serialized GetTwinResponse to a request."""
-    twin, state = visibility.load(names.twin_id(request.twin_id)), visibility.state
+    twin = visibility.load(names.twin_id(request.twin_id))
+    state = visibility.state
     if request.HasField("height"):
         response = _past_twin(visibility, twin.twin_id, request.height)
     else:
@@ -384,7 +399,8 @@ def _past_twin(
     raw = ChainProofs(visibility.state).state(twin_key(twin_id), height).value
     if raw is None:
         raise LedgerError(Code.TWIN_NOT_FOUND, f"{twin_id} was created after height {height}")
-    leaves, twin = PastLeaves(visibility.state, height), TwinRecord.decode(twin_id, raw)
+    leaves = PastLeaves(visibility.state, height)
+    twin = TwinRecord.decode(twin_id, raw)
     return pb.GetTwinResponse(twin=_visible_twin(visibility, leaves, twin), height=height)
 
 
@@ -418,7 +434,7 @@ def _twins_naming(state: ChainReader, request: pb.ListTwinsRequest) -> Iterator[
     """Yields the twins whose policy has a party's name, and some others at which a page may end."""
     if len(request.sign_off_parties) > _PARTIES_ASKED_MAX:
         raise LedgerError(Code.BAD_REQUEST, f"at most {_PARTIES_ASKED_MAX} sign_off_parties")
-    asked = [each.encode() for each in request.sign_off_parties]
+    asked = [party.encode() for party in request.sign_off_parties]
     start = POLICIES + request.after_id.encode()
     for number, (key, raw) in enumerate(
         state.scan_after(POLICIES + request.prefix.encode(), start)
@@ -438,8 +454,10 @@ def _page(
     That id must be of a twin that is visible to the caller. If there is none yet, the scan
     continues past its bound, because a position among hidden twins would disclose the id of one.
     """
-    page, last = list[tuple[TwinRecord, list[SignOff]]](), ""
-    asked, parties = frozenset(request.sign_off_parties), 0
+    page = list[tuple[TwinRecord, list[SignOff]]]()
+    last = ""
+    asked = frozenset(request.sign_off_parties)
+    parties = 0
     for examined, twin in enumerate(twins_after):
         if last and (len(page) == size or examined >= _LIST_SCAN or parties >= _PARTIES_A_PAGE):
             return page, last
@@ -447,7 +465,7 @@ def _page(
             last = twin.twin_id
             if _matches(twin, request):
                 sign_offs = _sign_offs_naming(visibility, twin, asked) if asked else []
-                parties += sum(len(each.parties) for each in sign_offs)
+                parties += sum(len(sign_off.parties) for sign_off in sign_offs)
                 if sign_offs or not asked:
                     page.append((twin, sign_offs))
     return page, ""
@@ -465,7 +483,11 @@ def _sign_offs_naming(
     visibility: Visibility[ChainReader], twin: TwinRecord, asked: frozenset[str]
 ) -> list[SignOff]:
     _, sign_offs, _ = visibility.policy(twin)
-    return [each for each in sign_offs if any(_is_among(party, asked) for party in each.parties)]
+    return [
+        sign_off
+        for sign_off in sign_offs
+        if any(_is_among(party, asked) for party in sign_off.parties)
+    ]
 
 
 def _is_among(party: Subject, asked: frozenset[str]) -> bool:
@@ -483,7 +505,7 @@ def _policy(
     return pb.GetAccessResponse(
         owner=twin.owner,
         rules=[rule_message(rule) for rule in rules],
-        sign_offs=[sign_off_message(each) for each in sign_offs],
+        sign_offs=[sign_off_message(sign_off) for sign_off in sign_offs],
         partial=is_partial,
         height=visibility.state.applied_height or 0,
         fleet_rules=map(fleet_rule_message, access.policy.fleet_rules),
@@ -515,7 +537,7 @@ def _explain(
     subject = _subject(visibility, access, request.identity)
     height = visibility.state.applied_height or 0
     known = permissions_under(load_protocol(visibility.state).at(height + 1))
-    decisions = [_decision(access, subject, each, path, known) for each in known]
+    decisions = [_decision(access, subject, permission, path, known) for permission in known]
     return pb.ExplainAccessResponse(decisions=decisions, height=height)
 
 
@@ -542,7 +564,8 @@ def _decision(
         allowed=decision.allowed and not subject.revoked,
         ground=_GROUNDS[decision.ground],
         sign_offs=[
-            sign_off_message(replace(it, permissions=it.permissions & known)) for it in sign_offs
+            sign_off_message(replace(sign_off, permissions=sign_off.permissions & known))
+            for sign_off in sign_offs
         ],
     )
     if (rule := decision.rule) is not None:
@@ -588,7 +611,10 @@ def _trace(chain: ChainStore, request: pb.TraceRequest, caller: Caller) -> pb.Tr
 
 
 def _outgoing(state: ChainReader, twin_id: str) -> Iterable[tuple[str, str]]:
-    return ((each.name, each.target_id) for each in relationships(state, TwinId(twin_id)))
+    return (
+        (relationship.name, relationship.target_id)
+        for relationship in relationships(state, TwinId(twin_id))
+    )
 
 
 def _traced_twin(state: ChainReader, twin_id: str, depth: int) -> pb.TracedTwin:

@@ -69,12 +69,14 @@ class Updates:
 
         At most `limit`, and fewer where the blocks that hold them are large.
         """
-        updates, read_bytes = list[pb.TwinUpdate](), 0
+        updates = list[pb.TwinUpdate]()
+        read_bytes = 0
         locations = state.updates(twin_id, after_version, limit)
         for height, group in groupby(locations, attrgetter("height")):
             if read_bytes > _HISTORY_BYTES:
                 break
-            block, in_block = self.chain.block(height), list(group)
+            block = self.chain.block(height)
+            in_block = list(group)
             read_bytes += len(block.payload) + sum(map(len, block.receipts))
             wanted = {location.version for location in in_block}
             updates += [
@@ -102,7 +104,7 @@ def _with_notices(block: StoredBlock) -> list[pb.TwinUpdate]:
 
 def _size(updates: Iterable[Sendable]) -> int:
     """Returns the approximate memory that a block's cached updates take."""
-    return _BLOCK_BYTES + sum(len(each.raw) for each in updates)
+    return _BLOCK_BYTES + sum(len(update.raw) for update in updates)
 
 
 def stored_updates(

@@ -54,20 +54,24 @@ class WriteTerms:
         caller: IdentityRecord,
         now_us: int,
     ) -> None:
-        limits, count = load_consortium(state).limits, sum(len(it.series) for it in request.twins)
+        limits = load_consortium(state).limits
+        count = sum(len(twin.series) for twin in request.twins)
         if max(count, len(request.twins), len(request.collections)) > _ASKED_MAX:
             raise LedgerError(Code.BAD_REQUEST, f"at most {_ASKED_MAX:,} series and collections")
         if len(request.co_authors) >= limits.max_authors:
             raise LedgerError(Code.BAD_REQUEST, f"at most {limits.max_authors} authors")
-        self.state, self.request, self.height = state, request, state.applied_height or 0
-        others = (find_identity(state, names.identity(each)) for each in request.co_authors)
+        self.state = state
+        self.request = request
+        self.height = state.applied_height or 0
+        others = (find_identity(state, names.identity(author)) for author in request.co_authors)
         self.authors = (caller, *filter(None, others))
         block_us = state.header(self.height).time_us
         self.times_us = max(block_us, now_us - limits.max_clock_lead_us), max(block_us, now_us)
 
     def answer(self) -> pb.GetWriteTermsResponse:
         """Returns the answer."""
-        caller, changed = self.authors[0], self._changed()
+        caller = self.authors[0]
+        changed = self._changed()
         return pb.GetWriteTermsResponse(
             height=self.height,
             time_us=self.times_us[0],
@@ -89,11 +93,14 @@ class WriteTerms:
         return it if _Twin(self, twin).shows(it, series_leaf_key(series)) else None
 
     def _changed(self) -> list[int] | None:
-        since, changed = self.request.since, []
+        since = self.request.since
+        changed = []
         for name in self.request.collections:
             if collection := find_collection(self.state, name):
                 newest = changes(self.state, name, range(collection.revision, 0, -1)[:_CHANGES_MAX])
-                changed += [each.twin for each in takewhile(lambda it: it.height > since, newest)]
+                changed += [
+                    change.twin for change in takewhile(lambda it: it.height > since, newest)
+                ]
                 if (
                     len(changed) >= _CHANGES_MAX
                     or fleet_changed(self.state, collection.owner) > since
@@ -102,7 +109,7 @@ class WriteTerms:
         return changed
 
     def _of_twin(self, named: pb.NamedSeries) -> pb.TwinWriteTerms:
-        series = [names.path(each, PATH_DEPTH_MAX) for each in named.series]
+        series = [names.path(name, PATH_DEPTH_MAX) for name in named.series]
         if twin := find_twin(self.state, names.twin_id(named.twin_id)):
             return _Twin(self, twin).terms(series)
         absent = pb.BindingWriteTerms(to_us=CALENDAR_END_US, refusal=Code.TWIN_NOT_FOUND)
@@ -135,7 +142,9 @@ class _Twin:
         return answer
 
     def _of_series(self, series: names.PropertyPath) -> pb.SeriesWriteTerms:
-        state, twin_id, path = self._asked.state, self._twin.twin_id, series_leaf_key(series)
+        state = self._asked.state
+        twin_id = self._twin.twin_id
+        path = series_leaf_key(series)
         record = find_private_series(state, twin_id, series) if self._private else None
         terms = pb.SeriesWriteTerms(is_private=bool(record or self._default))
         if not (terms.is_private or self._asked.request.binds):
@@ -145,7 +154,7 @@ class _Twin:
             terms.next.to_us, terms.next.refusal = CALENDAR_END_US, Code.ACCESS_DENIED
             terms.gone_us.extend(self._gone_us(bindings))
             return terms
-        terms.bindings.extend(self._of_binding(each, path) for each in bindings)
+        terms.bindings.extend(self._of_binding(binding, path) for binding in bindings)
         for number, pair in enumerate(pairwise(bindings), 1):
             terms.bindings[number].reopened_us = self._reopened_us(*pair)
         terms.number = record.number if record else 0
@@ -161,7 +170,8 @@ class _Twin:
     def _has_right(
         self, binding: SeriesBinding, path: str, rights: Sequence[Permission] = _ANY_RIGHT
     ) -> bool:
-        decide, caller = self._guards_of(binding)[0].access.decide, self._asked.authors[0]
+        decide = self._guards_of(binding)[0].access.decide
+        caller = self._asked.authors[0]
         return any(decide(caller, right, path).allowed for right in rights)
 
     def shows(self, binding: SeriesBinding, path: str) -> bool:
@@ -171,7 +181,7 @@ class _Twin:
     def _writes_for_seller(self, bindings: Sequence[SeriesBinding], path: str) -> bool:
         check_read(0)
         rights = Permission.WRITE, Permission.CORRECT
-        return any(self._has_right(each, path, rights) for each in bindings if each.sold)
+        return any(self._has_right(binding, path, rights) for binding in bindings if binding.sold)
 
     def _reopened_us(self, previous: SeriesBinding, binding: SeriesBinding) -> int:
         if previous.erased and not previous.sold:
@@ -184,7 +194,8 @@ class _Twin:
 
         Every caller gets this, since the ledger cannot tell whose outbox has readings of a series.
         """
-        periods, borders_us = [], list[int]()
+        periods = []
+        borders_us = list[int]()
         for it, following in zip_longest(bindings, bindings[1:]):
             if it.erased:
                 end_us = self._reopened_us(it, following) if following else CALENDAR_END_US
@@ -212,7 +223,8 @@ class _Twin:
         )
         if self.shows(it, path):
             guards = self._guards_of(it)
-            model, self._is_visible = guards[0].twin.model, True
+            model = guards[0].twin.model
+            self._is_visible = True
             terms.owner, terms.refusal = it.owner, self._refusal(guards, path)
             terms.model = model if model.startswith(CHECKED_PREFIX) else ""
             terms.readers.extend(it.readers)
@@ -226,12 +238,17 @@ class _Twin:
             asked, (first_us, now_us) = self._asked, self._asked.times_us
             terms = terms_before(asked.state, self._twin.twin_id, binding, asked.height + 1)
             borders_us = expiries_us(terms)
-            self._expiries_us += [each for each in borders_us if each > now_us]
+            self._expiries_us += [border_us for border_us in borders_us if border_us > now_us]
             self._guards[binding.sold] = [
                 Guard(
                     terms.twin, load_access(terms, terms.twin, at), asked.authors, rebuilding=False
                 )
-                for at in sorted({first_us, *(it for it in borders_us if first_us < it <= now_us)})
+                for at in sorted(
+                    {
+                        first_us,
+                        *(border_us for border_us in borders_us if first_us < border_us <= now_us),
+                    }
+                )
             ]
         return self._guards[binding.sold]
 
@@ -276,4 +293,4 @@ def is_committed(state: ChainReader, held: HeldSegments, request: pb.FindSegment
     if state.receipts_from <= request.after_height and not state.location(request.transaction_id):
         return False
     entries = held.entries(state, request.collection, request.day)
-    return any(each.origin.transaction_id == request.transaction_id for each in entries)
+    return any(entry.origin.transaction_id == request.transaction_id for entry in entries)

@@ -27,17 +27,19 @@ def rules_for_writer(
     visibility: Visibility[ChainReader], twin_id: TwinId, height: int
 ) -> pb.GetTwinRulesResponse:
     """Answers `as_writer`. Raises TWIN_NOT_FOUND for a hidden twin of which it has nothing."""
-    state, definitions = visibility.state, dict[str, Sequence[str]]()
+    state = visibility.state
+    definitions = dict[str, Sequence[str]]()
     if (twin := find_twin(state, twin_id)) is None:
         raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
-    access, is_shown = visibility.access(twin), visibility.shows(twin)
+    access = visibility.access(twin)
+    is_shown = visibility.shows(twin)
 
     def paths_of(rules: Sequence[pb.TwinRule]) -> Iterator[str]:
-        for each in rules:
-            if each.version not in definitions:
-                definition = VersionRecord.decode(each.record).definition
-                definitions[each.version] = (*definition.watched_paths, *definition.paths)
-            yield from definitions[each.version]
+        for rule in rules:
+            if rule.version not in definitions:
+                definition = VersionRecord.decode(rule.record).definition
+                definitions[rule.version] = (*definition.watched_paths, *definition.paths)
+            yield from definitions[rule.version]
 
     def is_recorded(path: str) -> bool:
         return (
@@ -45,7 +47,8 @@ def rules_for_writer(
             and access.decide(visibility.reader, Permission.WRITE, path).allowed
         )
 
-    own, readers = twin_rules(state, twin, (), with_progress=False), dict[str, pb.TwinRule]()
+    own = twin_rules(state, twin, (), with_progress=False)
+    readers = dict[str, pb.TwinRule]()
     own = own if is_shown or any(map(is_recorded, paths_of(own))) else []
     sources = [] if visibility.whole else [*islice(state.incoming(twin_id), _SOURCES_MAX + 1)]
     for name, source_id in sources[:_SOURCES_MAX]:
@@ -55,13 +58,16 @@ def rules_for_writer(
             related = (related_path(it) for it in paths_of(rules) if it.startswith(RELATED))
             if any(along == name and is_recorded(path) for along, path in related):
                 readers |= {
-                    it.version: pb.TwinRule(version=it.version, record=it.record) for it in rules
+                    twin_rule.version: pb.TwinRule(
+                        version=twin_rule.version, record=twin_rule.record
+                    )
+                    for twin_rule in rules
                 }
     if not (is_shown or own or readers):
         raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
     return pb.GetTwinRulesResponse(
         rules=own,
         height=height,
-        hidden_readers=[readers[each] for each in sorted(readers)],
+        hidden_readers=[readers[reader] for reader in sorted(readers)],
         has_more_readers=len(sources) > _SOURCES_MAX,
     )

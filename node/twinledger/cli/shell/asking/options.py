@@ -95,7 +95,7 @@ def ask_options[Command: Callable[..., Any]](command: Command) -> Callable[..., 
             if approvers or has_expiry or ask_reason is not None:
                 raise click.UsageError("--approver, --expires and this --reason need --ask")
             return command(*args, **kwargs)
-        option = next(each for each in ctx.command.params if "--reason" in each.opts)
+        option = next(parameter for parameter in ctx.command.params if "--reason" in parameter.opts)
         reason = ctx.params.get(option.name or "") or ""
         if not reason.strip():
             raise click.UsageError("--ask needs --reason TEXT, which the approvers read")

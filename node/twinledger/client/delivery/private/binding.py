@@ -35,8 +35,8 @@ has used up its share of the twin."""
 def bind_operations(needed: Mapping[Series, Binding]) -> list[Operation]:
     """Returns the operations that make some bindings."""
     alike = defaultdict[tuple[str, tuple[str, ...], int], list[str]](list)
-    for (twin_id, series), it in sorted(needed.items()):
-        alike[twin_id, it.readers, it.keep_days].append(series)
+    for (twin_id, series), binding in sorted(needed.items()):
+        alike[twin_id, binding.readers, binding.keep_days].append(series)
     return [
         _for(BindSeries(twin_id=twin_id, readers=readers, keep_days=days), part)
         for (twin_id, readers, days), names in alike.items()
@@ -47,9 +47,10 @@ def bind_operations(needed: Mapping[Series, Binding]) -> list[Operation]:
 def notes_of(operations: Iterable[Operation], known: KnownTerms) -> list[Finding]:
     """Returns what a writer may not expect of such operations."""
     notes = []
-    for each in (it.bind_series for it in operations):
+    for each in (operation.bind_series for operation in operations):
         for series in each.series:
-            terms, subject = known.twins[each.twin_id].series[series], f"{each.twin_id}'s {series}"
+            terms = known.twins[each.twin_id].series[series]
+            subject = f"{each.twin_id}'s {series}"
             if terms.has_public and not terms.bindings:
                 text = f"{subject} becomes private. Its earlier samples stay public for ever."
                 notes.append(Finding("STAYS_PUBLIC", text, Weight.NOTE, twin=each.twin_id))
@@ -82,7 +83,9 @@ class Binder:
     """
 
     def __init__(self, writer: Writer, seconds: float | None, *, is_strict: bool = False) -> None:
-        self._writer, self._seconds, self._is_strict = writer, seconds, is_strict
+        self._writer = writer
+        self._seconds = seconds
+        self._is_strict = is_strict
         self._transactions = deque[list[Operation]]()
         self._is_searching = False
         self.failures: dict[Series, LedgerError] = {}
@@ -104,14 +107,16 @@ class Binder:
         """Yields transactions of whole twins. Only a twin that exceeds the limits is cut."""
         limits = self._writer.session.limits
         room = Room.of(limits, per_block=PER_BLOCK)
-        shared, shared_cost = list[Operation](), Cost(0, 0)
+        shared = list[Operation]()
+        shared_cost = Cost(0, 0)
         for own in self._by_twin(operations):
             items = [(str(at), Cost.of(bind, limits), bind) for at, bind in enumerate(own)]
             cost = total(item[1] for item in items)
             if not room.fits(cost, len(own)):
                 yield from Room.of(limits).pack(items)
             elif room.fits(together := total([shared_cost, cost]), len(shared) + len(own)):
-                shared, shared_cost = shared + own, together
+                shared = shared + own
+                shared_cost = together
             else:
                 yield shared
                 shared, shared_cost = own, cost
@@ -132,22 +137,25 @@ class Binder:
 
     async def check_identities(self, named: Iterable[str] | None) -> None:
         """Refuses a mistyped reader, since the right one could never get these samples later."""
-        queued = [it for each in self._transactions for it in each]
-        readers = {it for each in queued for it in each.bind_series.readers}
+        queued = [operation for transaction in self._transactions for operation in transaction]
+        readers = {it for operation in queued for it in operation.bind_series.readers}
         for reader in sorted(
             it for it in readers.intersection(named or ()) if it.startswith(_IDENTITY)
         ):
             name = reader.removeprefix(_IDENTITY)
             if not await self._exists(name):
                 error = LedgerError(Code.BAD_READERS, f"there is no identity {name}")
-                self._fail((it for it in queued if reader in it.bind_series.readers), error)
+                self._fail(
+                    (operation for operation in queued if reader in operation.bind_series.readers),
+                    error,
+                )
 
     async def _exists(self, name: str) -> bool:
         await self._writer.session.linearize(self._seconds)
         request = ListIdentitiesRequest(member=member_of(IdentityName(name)))
         async with aclosing(PlainReads(self._writer.session).identities(request)) as records:
-            async for each in records:
-                if each.identity == name:
+            async for record in records:
+                if record.identity == name:
                     return True
         return False
 
@@ -157,7 +165,11 @@ class Binder:
         It leaves out the `skipped` twins.
         """
         for each in [*self._transactions][: 1 if only_first else None]:
-            left = [it for it in self._left(each) if it.bind_series.twin_id not in skipped]
+            left = [
+                operation
+                for operation in self._left(each)
+                if operation.bind_series.twin_id not in skipped
+            ]
             rejection = await self._doubt(left) if left else None
             if rejection and not _needs_less_work(rejection):
                 self._fail([left[rejection.receipt.failed_operation or 0]], rejection)
@@ -182,9 +194,15 @@ class Binder:
 
     def _left(self, transaction: list[Operation]) -> list[Operation]:
         return [
-            _for(each, series)
-            for each in (it.bind_series for it in transaction)
-            if (series := [it for it in each.series if (each.twin_id, it) not in self.failures])
+            _for(bind_series, series)
+            for bind_series in (operation.bind_series for operation in transaction)
+            if (
+                series := [
+                    name
+                    for name in bind_series.series
+                    if (bind_series.twin_id, name) not in self.failures
+                ]
+            )
         ]
 
     async def _doubt(self, transaction: list[Operation]) -> Rejected | None:
@@ -215,20 +233,25 @@ class Binder:
     def _take_out(self, transaction: list[Operation], position: int, rejection: Rejected) -> None:
         """Queues a transaction without its rejected operation, and divides or fails that."""
         failed = transaction.pop(position)
-        message, half = failed.bind_series, len(failed.bind_series.series) // 2
+        message = failed.bind_series
+        half = len(failed.bind_series.series) // 2
         self._transactions.appendleft(transaction)
         if transaction and _needs_less_work(rejection):
             self._transactions.append([failed])
         elif rejection.code in _OF_READERS:
-            waiting = (it for each in self._transactions for it in each)
-            alike = [it for it in waiting if it.bind_series.readers == message.readers]
+            waiting = (operation for each in self._transactions for operation in each)
+            alike = [
+                operation
+                for operation in waiting
+                if operation.bind_series.readers == message.readers
+            ]
             self._fail([failed, *alike], rejection)
         elif half:
             parts = message.series[:half], message.series[half:]
-            self._transactions += ([_for(message, each)] for each in parts)
+            self._transactions += ([_for(message, part)] for part in parts)
         else:
             self._fail([failed], rejection)
 
     def _fail(self, operations: Iterable[Operation], error: LedgerError) -> None:
-        for each in (it.bind_series for it in operations):
-            self.failures |= {(each.twin_id, series): error for series in each.series}
+        for bind_series in (operation.bind_series for operation in operations):
+            self.failures |= {(bind_series.twin_id, series): error for series in bind_series.series}

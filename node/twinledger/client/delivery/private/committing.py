@@ -40,8 +40,11 @@ async def commit_parcels(
     writer: Writer, parcels: Sequence[Parcel], send: Send, copies: int, seconds: float | None
 ) -> bool:
     """Returns True once they are in a block; False if they need newer terms and had no effect."""
-    clock, transport = writer.session.time, SegmentTransport(writer.session)
-    staged_us, operations, expires_at_us = clock.now_us + _STAGED_US, [], 0
+    clock = writer.session.time
+    transport = SegmentTransport(writer.session)
+    staged_us = clock.now_us + _STAGED_US
+    operations = []
+    expires_at_us = 0
     until_us = min(staged_us - MINUTE_US, *(each.until_us for each in parcels))
 
     def lifetimes() -> Iterator[float]:

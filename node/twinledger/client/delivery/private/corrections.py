@@ -48,8 +48,9 @@ async def send_corrections(
 ) -> list[TransactionReceipt]:
     """Checks all changes, and commits a segment for each day. Each comes with its sample's slot."""
     read_reason(reason, is_required=True)
-    own, others = writer.session.identity, writer.co_authors(authors)
-    signers = [*filter(None, [own]), *(each for each in authors if each.name in others)]
+    own = writer.session.identity
+    others = writer.co_authors(authors)
+    signers = [*filter(None, [own]), *(author for author in authors if author.name in others)]
     known = KnownTerms(writer.session, seconds, [*others, *writer.sender.co_authors], corrects=True)
     left = sorted(
         changes, key=lambda it: (it[1].time_us // DAY_US, it[0], it[1].time_us // HOUR_US)
@@ -72,7 +73,7 @@ async def send_corrections(
         for parcel in () if dry_run else _parcels(known, twin_id, series, notes):
             if not await commit_parcels(writer, [parcel], send, 0, seconds):
                 break
-            del left[: sum(len(each.notes) for each in parcel.leaves)]
+            del left[: sum(len(leaf.notes) for leaf in parcel.leaves)]
         else:
             return receipts
     raise LedgerError(Code.COLLECTION_CHANGED, f"{twin_id} keeps changing")
@@ -114,11 +115,14 @@ def _parcels(
     twin = known.twins[twin_id]
     for (binding, day), alike in groupby(notes, lambda it: (it[0], it[1][0] // DAY_US)):
         slot = KeyParts(twin.number, twin.series[series].number, binding.number).key
-        parts, size = [dict[int, Leaf]()], 0
+        parts = [dict[int, Leaf]()]
+        size = 0
         for _, note in alike:
             if size > _NOTE_BYTES_MAX:
-                parts, size = [*parts, {}], 0
-            key, size = slot | note[0] // HOUR_US % HOURS, size + len(encode(note))
+                parts = [*parts, {}]
+                size = 0
+            key = slot | note[0] // HOUR_US % HOURS
+            size = size + len(encode(note))
             parts[-1].setdefault(key, Leaf(key)).notes.append(note)
         for part in parts:
             yield Parcel(

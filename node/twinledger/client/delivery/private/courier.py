@@ -64,7 +64,9 @@ class PrivateCourier:
         is_strict: bool = False,
     ) -> None:
         """Takes `Chooser.seen_height`, or None for the present. If strict, a refusal is raised."""
-        self._writer, self._privacy, self._seconds = writer, privacy, seconds
+        self._writer = writer
+        self._privacy = privacy
+        self._seconds = seconds
         self._seen_height, self._is_strict = seen_height, is_strict
         self._is_stream = seen_height == 0 and not is_strict
         self._member = member_of(writer.sender.signer().identity)
@@ -101,7 +103,8 @@ class PrivateCourier:
     @property
     def chooser(self) -> Chooser:
         """Decides about this writer's bindings."""
-        subjects, seen_height = self.terms.subjects, self._seen_height or 0
+        subjects = self.terms.subjects
+        seen_height = self._seen_height or 0
         return Chooser(self._privacy, self._member, subjects, seen_height, self._is_stream)
 
     async def check(self, weight_max: int = WEIGHT_MAX) -> Sorter:
@@ -109,7 +112,9 @@ class PrivateCourier:
 
         If strict, it simulates the first transaction of `binds`, which has all those of a call.
         """
-        models = {each: await self._writer.planner.models.get(each) for each in self.terms.models}
+        models = {
+            model: await self._writer.planner.models.get(model) for model in self.terms.models
+        }
         runs, barred = await self._legs.split(self.terms, self.runs)
         if barred and self._is_strict:
             raise barred[0].error
@@ -131,8 +136,10 @@ class PrivateCourier:
         if failed := sorter.needed.keys() & failures.keys():
             if self._is_strict:
                 raise failures[min(failed)]
-            self.refused += [Refusal(it, failures[it[:2]]) for it in self.runs if it[:2] in failed]
-            self.runs = [each for each in self.runs if each[:2] not in failed]
+            self.refused += [
+                Refusal(run, failures[run[:2]]) for run in self.runs if run[:2] in failed
+            ]
+            self.runs = [run for run in self.runs if run[:2] not in failed]
             return await self.check(weight_max)
         for note in [*sorter.notes, *await self._notes_of_bindings()][:_NOTES_MAX]:
             self._note(note)
@@ -144,7 +151,8 @@ class PrivateCourier:
         return sorter
 
     async def _notes_of_bindings(self) -> list[Finding]:
-        notes, session = notes_of(self.binds, self.terms), self._writer.session
+        notes = notes_of(self.binds, self.terms)
+        session = self._writer.session
         if self._seen_height:
             notes += await left_out(session, self.binds[:1], self._member, self._seconds)
         return notes
@@ -162,7 +170,7 @@ class PrivateCourier:
                 attempts = 0
                 continue
             elif attempts > 1 and not together:  # fewer twins change less often
-                weight_max = sum(len(each.samples) for each in self.parcels[0].runs) // 2
+                weight_max = sum(len(run.samples) for run in self.parcels[0].runs) // 2
             if (attempts := attempts + 1) > ATTEMPTS_MAX:
                 raise LedgerError(Code.COLLECTION_CHANGED, "the twins keep changing")
             await self.reread()
@@ -185,31 +193,33 @@ class PrivateCourier:
         """Returns whether the first parcels are settled."""
         _require_together(count)
         parcels = [self.parcels[at] for at in range(count)]
-        runs, terms = (
-            [it for each in parcels for it in each.runs],
-            (self._privacy.copies, self._seconds),
-        )
+        runs = [run for parcel in parcels for run in parcel.runs]
+        terms = (self._privacy.copies, self._seconds)
         try:
             if not await commit_parcels(self._writer, parcels, partial(send, runs), *terms):
                 return False
         except Rejected as error:
             if self._is_strict:
                 raise
-            self.refused += [Refusal(each, error) for each in runs]
+            self.refused += [Refusal(run, error) for run in runs]
         for _ in parcels:
             self.parcels.popleft()
         return True
 
     def put_off(self) -> list[Run]:
         """Takes the first parcel out, with all others of its collection; returns their samples."""
-        parcels, first = self.parcels, self.parcels[0].binding.collection
-        self.parcels = deque(each for each in parcels if each.binding.collection != first)
-        return [run for each in parcels if each.binding.collection == first for run in each.runs]
+        parcels = self.parcels
+        first = self.parcels[0].binding.collection
+        self.parcels = deque(parcel for parcel in parcels if parcel.binding.collection != first)
+        return [
+            run for parcel in parcels if parcel.binding.collection == first for run in parcel.runs
+        ]
 
     def left(self) -> list[Run]:
         """Empties the queue, and returns its samples. Those of one hour keep their order."""
-        runs = [*(it for each in self.parcels for it in each.runs), *self.runs]
-        self.parcels, self.runs = deque(), []
+        runs = [*(run for parcel in self.parcels for run in parcel.runs), *self.runs]
+        self.parcels = deque()
+        self.runs = []
         return runs
 
 

@@ -45,7 +45,8 @@ class LegScreen:
         answers = dict(
             zip(earliest_us, await _ask(self._session, asked, self._seconds), strict=True)
         )
-        kept, refused = [], list[Refusal]()
+        kept = []
+        refused = list[Refusal]()
         member = self._session.identity.member if self._session.identity else ""
         for run in runs:
             legs = known.twins[run.twin_id].series[run.series].first_legs
@@ -57,7 +58,9 @@ class LegScreen:
                 kept.append(picked(run, sorted(left)))
         if len(self._clear_us) > _REMEMBERED_MAX:
             self._clear_us = {}
-        self._clear_us |= {key: max(earliest_us[key], it.before_us) for key, it in answers.items()}
+        self._clear_us |= {
+            key: max(earliest_us[key], answer.before_us) for key, answer in answers.items()
+        }
         return kept, refused
 
     def _unchecked(self, known: KnownTerms, runs: list[Run]) -> dict[_Leg, int]:
@@ -68,7 +71,11 @@ class LegScreen:
                 key = run.twin_id, run.series, leg.number
                 end_us = earliest_us.get(key, self._clear_us.get(key, leg.to_us))
                 if min(run.samples.times_us) < end_us and (
-                    times_us := [it for it in run.samples.times_us if leg.from_us <= it < end_us]
+                    times_us := [
+                        time_us
+                        for time_us in run.samples.times_us
+                        if leg.from_us <= time_us < end_us
+                    ]
                 ):
                     earliest_us[key] = min(times_us)
         return earliest_us
@@ -80,7 +87,9 @@ def _barred(
     for leg in legs:
         if answer := answers.get((run.twin_id, run.series, leg.number)):
             span = range(leg.from_us, min(leg.to_us, answer.before_us))
-            if indexes := [at for at, it in enumerate(run.samples.times_us) if it in span]:
+            if indexes := [
+                at for at, time_us in enumerate(run.samples.times_us) if time_us in span
+            ]:
                 yield indexes, _error(run, leg, span.stop, member, is_certain=answer.is_certain)
 
 
@@ -106,7 +115,8 @@ async def _answer_of(
 
 
 def _error(run: Run, leg: Binding, before_us: int, member: str, *, is_certain: bool) -> LedgerError:
-    readers, before = " ".join(leg.custodians), Timestamp(before_us).isoformat()
+    readers = " ".join(leg.custodians)
+    before = Timestamp(before_us).isoformat()
     reason = (
         "another member owned the twin then"
         if is_certain

@@ -43,11 +43,13 @@ async def checked_times(
 class _PrivateChecks(TimeChecks):
     async def _spans(self, twin: Twin, parts: Collection[TwinKey]) -> dict[str, range]:
         spans = await super()._spans(twin, parts)
-        written = [it for it in twin.private_series if (twin.id, SERIES + it.name) in parts]
+        written = [
+            series for series in twin.private_series if (twin.id, SERIES + series.name) in parts
+        ]
         query = self._session, self._reads, replace(twin, private_series=tuple(written))
-        for it in (await with_latest(*query, None, is_past=False)).private_latest:
-            if it.time_us is not None:
-                spans[SERIES + it.name] = range(it.time_us + 1)
+        for sample in (await with_latest(*query, None, is_past=False)).private_latest:
+            if sample.time_us is not None:
+                spans[SERIES + sample.name] = range(sample.time_us + 1)
         return spans
 
     async def _count(self, twin_id: str, series: str, from_us: int, to_us: int) -> int:

@@ -39,7 +39,9 @@ class PrivateWrite:
     """One write to a series that is private, or is to become so."""
 
     def __init__(self, writer: Writer, courier: PrivateCourier, twin_id: str, series: str) -> None:
-        self._writer, self._courier, self._names = writer, courier, (twin_id, series)
+        self._writer = writer
+        self._courier = courier
+        self._names = (twin_id, series)
         self._samples: dict[str, Samples] = {}
         self.receipts: list[TransactionReceipt] = []
         self.terms: SeriesTerms = courier.terms.twins[twin_id].series[series]
@@ -73,15 +75,21 @@ class PrivateWrite:
                 self._writer, self._names[0], self._samples, None, dry_run=True
             ):
                 pass  # it warns on entering
-        segments = [CommitSegment(collection=it.binding.collection, day=it.day) for it in parcels]
-        operations = [*self._courier.binds, *(Operation(commit_segment=each) for each in segments)]
-        return Outlook(operations, [*dict.fromkeys(each.binding for each in parcels)])
+        segments = [
+            CommitSegment(collection=parcel.binding.collection, day=parcel.day)
+            for parcel in parcels
+        ]
+        operations = [
+            *self._courier.binds,
+            *(Operation(commit_segment=segment) for segment in segments),
+        ]
+        return Outlook(operations, [*dict.fromkeys(parcel.binding for parcel in parcels)])
 
     def require_named_terms(self, samples: Samples) -> None:
         """Raises READERS_DIFFER unless the named terms apply to samples, recorded or not."""
         runs = [Run(*self._names, samples, ())] if samples else []
-        for each in under_other_terms(self._courier.terms, self._courier.chooser, runs):
-            raise each.error
+        for refusal in under_other_terms(self._courier.terms, self._courier.chooser, runs):
+            raise refusal.error
 
     def skip(self) -> None:
         """Warns if the named readers have no effect, since no sample is new."""

@@ -90,7 +90,9 @@ class Sorter:
     def __init__(
         self, known: KnownTerms, chooser: Chooser, models: Mapping[str, ResolvedModel | None]
     ) -> None:
-        self._known, self._chooser, self._models = known, chooser, models
+        self._known = known
+        self._chooser = chooser
+        self._models = models
         self._periods: dict[SeriesTerms, tuple[list[int], list[_Period]]] = {}
         self._pieces = defaultdict[tuple[str, int], list[_Piece]](list)
         self._bindings: dict[str, Binding] = {}
@@ -115,7 +117,8 @@ class Sorter:
 
     def _lacks_only_binding(self, run: Run) -> bool:
         """Returns whether a new binding surely takes all of a run. That is then `needed`."""
-        terms, times_us = self._known.twins[run.twin_id].series[run.series], run.samples.times_us
+        terms = self._known.twins[run.twin_id].series[run.series]
+        times_us = run.samples.times_us
         if not (terms.next and surely_ascends(times_us)):
             return False
         borders_us, periods = self._periods.get(terms) or self._periods_of(terms, run.twin_id)
@@ -129,15 +132,19 @@ class Sorter:
         return True
 
     def _sort(self, runs: Iterable[Run]) -> None:
-        twins, known_periods, pieces = self._known.twins, self._periods, self._pieces
+        twins = self._known.twins
+        known_periods = self._periods
+        pieces = self._pieces
         for whole in runs:
             twin = twins[whole.twin_id]
-            terms, times_us = twin.series[whole.series], whole.samples.times_us
+            terms = twin.series[whole.series]
+            times_us = whole.samples.times_us
             borders_us, periods = known_periods.get(terms) or self._periods_of(terms, whole.twin_id)
             if twin.until_us < self._until_us:  # noqa: PLR1730 - a call would cost more
                 self._until_us = twin.until_us
             for run in (whole,) if len(times_us) == 1 else _cut(whole, borders_us):
-                first_us, values = run.samples.times_us[0], run.samples.values
+                first_us = run.samples.times_us[0]
+                values = run.samples.values
                 target, key, takes_doubles = periods[bisect_right(borders_us, first_us)]
                 if isinstance(target, Fault):
                     self.refused.append(Refusal(run, error_of(target, *run[:2])))
@@ -157,22 +164,27 @@ class Sorter:
         self._sort_postponed()
         for collection, day in sorted(self._pieces, key=itemgetter(1)):
             head = self._bindings[collection], day, self._known.height, self._until_us
-            parcel, total, previous = Parcel(*head), 0, -1
+            parcel = Parcel(*head)
+            total = 0
+            previous = -1
             for whole in sorted(self._pieces[collection, day], key=itemgetter(0)):
                 for key, run, values, weight in (
                     _halved(whole) if whole[3] > WEIGHT_MAX else (whole,)
                 ):
                     if total and (total + weight > weight_max or key == previous):
                         yield parcel
-                        parcel, total = Parcel(*head), 0
+                        parcel = Parcel(*head)
+                        total = 0
                     parcel.leaves.append(Leaf(key, run.samples.times_us, values, [], []))
                     parcel.runs.append(run)
-                    total, previous = total + weight, key
+                    total = total + weight
+                    previous = key
             yield parcel
 
     def _periods_of(self, terms: SeriesTerms, twin_id: str) -> tuple[list[int], list[_Period]]:
         """Returns the times at which the fate of a sample changes, and the periods around them."""
-        chooser, unbound = self._chooser, Fault(Code.SERIES_NOT_BOUND)
+        chooser = self._chooser
+        unbound = Fault(Code.SERIES_NOT_BOUND)
         planned = terms
         new = terms.next and chooser.new_binding(terms, terms.next)
         if isinstance(new, Binding):
@@ -197,7 +209,7 @@ class Sorter:
             return _Period(ERASED if any(it.erased for it in of_time) else unbound)
 
         spans = [*gone, *(range(it.from_us, it.to_us) for it in planned.bindings)]
-        borders_us = sorted({ahead_us, *(end for it in spans for end in (it.start, it.stop))})
+        borders_us = sorted({ahead_us, *(end for span in spans for end in (span.start, span.stop))})
         periods = [*map(period, [-1, *borders_us])]
         latest = planned.latest
         is_taken = any(it.target is latest for it in periods)
@@ -229,7 +241,8 @@ class Sorter:
             if float in (types := types_of(values)) and int in types:
                 values = [double_if_equal(it) if type(it) is int else it for it in values]
             return key, run, values, _weight(values)
-        stored, misfits = [], dict[int, LedgerError]()
+        stored = []
+        misfits = dict[int, LedgerError]()
         for index, value in enumerate(values):
             try:
                 stored.append(stored_value(model, run.series, value))
@@ -248,7 +261,7 @@ def under_other_terms(known: KnownTerms, chooser: Chooser, runs: Iterable[Run]) 
         bindings = known.twins[run.twin_id].series[run.series].bindings
         if not all(map(chooser.names, bindings)):
             sorter.add([run])
-    return [each for each in sorter.refused if each.error.code is Code.READERS_DIFFER]
+    return [refusal for refusal in sorter.refused if refusal.error.code is Code.READERS_DIFFER]
 
 
 def stored_value(model: ResolvedModel, series: str, value: Any) -> Any:
@@ -297,8 +310,12 @@ def _sliced(run: Run, part: slice) -> Run:
 def picked(run: Run, indexes: Sequence[int]) -> Run:
     """Returns some samples of a run."""
     times_us, values = run.samples.times_us, run.samples.values
-    samples = checked_samples([times_us[it] for it in indexes], [values[it] for it in indexes])
-    return run._replace(samples=samples, sources=[run.sources[it] for it in indexes if run.sources])
+    samples = checked_samples(
+        [times_us[index] for index in indexes], [values[index] for index in indexes]
+    )
+    return run._replace(
+        samples=samples, sources=[run.sources[index] for index in indexes if run.sources]
+    )
 
 
 def _weight(values: list[Any]) -> int:

@@ -26,9 +26,11 @@ async def examine(
     if not await has_private_series(session):
         return [], None
     # Any other operation may hold a private value.
-    created = (each.create_twin for each in operations if each.HasField("create_twin"))
-    examined = [_creation(each.twin_id, each.model) for each in created]
-    examined += [each for each in operations if each.WhichOneof("kind") in _EXAMINED]
+    created = (
+        operation.create_twin for operation in operations if operation.HasField("create_twin")
+    )
+    examined = [_creation(twin.twin_id, twin.model) for twin in created]
+    examined += [operation for operation in operations if operation.WhichOneof("kind") in _EXAMINED]
     answer = await _ask(session, examined, seconds)
     error = _error(answer.rules) if answer.rules and not current_consent().ignore_rules else None
     return _notes(answer), error
@@ -38,12 +40,12 @@ async def of_bindings(
     session: Session, bindings: Sequence[Operation], new: Mapping[str, str], seconds: float | None
 ) -> dict[tuple[str, str], LedgerError]:
     """Returns that error for each series of some `bind_series`. `new` has future twins' models."""
-    twin_ids = sorted({each.bind_series.twin_id for each in bindings} & new.keys())
-    bindings = [*(_creation(each, new[each]) for each in twin_ids), *bindings]
+    twin_ids = sorted({binding.bind_series.twin_id for binding in bindings} & new.keys())
+    bindings = [*(_creation(twin_id, new[twin_id]) for twin_id in twin_ids), *bindings]
     answer = await _ask(session, bindings, seconds)
     warn(_notes(answer), may_raise=False)
     rules = () if current_consent().ignore_rules else answer.rules
-    series = [(bindings[it.operation].bind_series.twin_id, it.series) for it in rules]
+    series = [(bindings[rule.operation].bind_series.twin_id, rule.series) for rule in rules]
     return dict.fromkeys(series, _error(rules))
 
 
@@ -54,7 +56,9 @@ def _creation(twin_id: str, model: str) -> Operation:
 async def _ask(
     session: Session, operations: Iterable[Operation], seconds: float | None
 ) -> pb.FindBlindRulesResponse:
-    request = pb.FindBlindRulesRequest(operations=[it.SerializeToString() for it in operations])
+    request = pb.FindBlindRulesRequest(
+        operations=[operation.SerializeToString() for operation in operations]
+    )
     answers = await trusted_answers(
         session,
         lambda node, left: node.segments.FindBlindRules(request, timeout=left),
@@ -71,7 +75,7 @@ def _notes(answer: pb.FindBlindRulesResponse) -> list[Finding]:
 
 def _error(rules: Collection[pb.BlindRule]) -> LedgerError:
     series: dict[str, set[str]] = {}
-    for each in rules:
-        series.setdefault(harmless(each.rule), set()).add(each.series)
+    for blind_rule in rules:
+        series.setdefault(harmless(blind_rule.rule), set()).add(blind_rule.series)
     detail = "; ".join(f"{rule} reads {some(series[rule])}" for rule in sorted(series))
     return LedgerError(Code.RULE_READS_SERIES, detail)

@@ -150,53 +150,61 @@ class RuleCache:
         started = time.monotonic()
         has_any = bool(self.offered) or await self._session.read(_has_any_rule)
         listed = await all_rules(self.reads, None) if has_any else []
-        rules = [it for it in listed if it.accepted_by or (it.has_terms and not it.disabled)]
-        self.offered = [each for each in listed if not each.disabled]
-        self.newest = {each.name: each.latest for each in listed}
+        rules = [
+            record
+            for record in listed
+            if record.accepted_by or (record.has_terms and not record.disabled)
+        ]
+        self.offered = [record for record in listed if not record.disabled]
+        self.newest = {record.name: record.latest for record in listed}
         self.has_unlisted = sum(self.newest.values()) > len(listed)
         self._read_at = started
         if rules != self.rules or started >= self._renewed_at + STREAM_AGE_SECONDS:
             self._renewed_at, self.stream_reads_left = started, _STREAM_READS_MAX
-            self.unreached, self.creating = set(), {}
+            self.unreached = set()
+            self.creating = {}
         if rules != self.rules:
             self._arrange(rules)
 
     def _arrange(self, rules: "Sequence[rule_records.RuleRecord]") -> None:
-        self.rules, self.writing = rules, {}
-        definitions = [(each, well_formed.read_definition(each.definition)) for each in rules]
+        self.rules = rules
+        self.writing = {}
+        definitions = [(rule, well_formed.read_definition(rule.definition)) for rule in rules]
         self.on_series = [
-            (each, path.removeprefix(_SERIES))
-            for each, definition in definitions
-            if each.kind != "derive" and each.edition == 1
+            (record, path.removeprefix(_SERIES))
+            for record, definition in definitions
+            if record.kind != "derive" and record.edition == 1
             for path in definition.expression.paths
             if path.startswith(_SERIES)
         ]
         self.on_durations = [
-            (each, path.removeprefix(_SERIES))
-            for each, definition in definitions
-            if each.definition.when.duration_us and not each.definition.when.silent
+            (record, path.removeprefix(_SERIES))
+            for record, definition in definitions
+            if record.definition.when.duration_us and not record.definition.when.silent
             if not definition.only_raises
             for path in expressions.own_paths(definition.expression.paths)
             if path.startswith(_SERIES)
         ]
         self.on_properties = [
-            (each, path)
-            for each, definition in definitions
+            (record, path)
+            for record, definition in definitions
             for path in definition.watched_paths
             if not path.startswith(_SERIES)
         ]
-        self.fanning_out = {each.id for each, definition in definitions if definition.fan_out}
-        self.only_raising = {each.id for each, definition in definitions if definition.only_raises}
+        self.fanning_out = {record.id for record, definition in definitions if definition.fan_out}
+        self.only_raising = {
+            record.id for record, definition in definitions if definition.only_raises
+        }
         self.following = {name for _, each in definitions for name in each.relationships}
         self.related_names = {
             expressions.related_path(path)[1].split("/")[1]
-            for each, definition in definitions
+            for record, definition in definitions
             for path in definition.paths
-            if each.kind == "require" and path.startswith(expressions.RELATED)
+            if record.kind == "require" and path.startswith(expressions.RELATED)
         }
         readers = {"record": self.on_series or self.on_durations, "put_content": self.on_properties}
         self.unseen_kinds = {kind for kind, each in readers.items() if each}
-        self.scopes = {each.definition.twin_id or each.definition.model for each in rules}
+        self.scopes = {rule.definition.twin_id or rule.definition.model for rule in rules}
 
     def give_up(self) -> None:
         """Notes a read that failed, so that a stream does not repeat it for each call."""
@@ -208,7 +216,7 @@ class RuleCache:
 
     def book(self) -> "rulebook.Rulebook":
         """Returns the rules in a book of the caller's own, which has no models yet."""
-        return rulebook.Rulebook({each.id: each for each in self.offered})
+        return rulebook.Rulebook({record.id: record for record in self.offered})
 
     async def read_models(self, book: "rulebook.Rulebook", model_ids: Iterable[str]) -> None:
         """Puts the registered ones of some models into a book. Each is read once."""
@@ -218,18 +226,18 @@ class RuleCache:
                     records = await model_records.with_needed(self.reads, [model_id], None)
                     if len(self._models) >= _MODELS_MAX:
                         self._models.clear()
-                    self._models[model_id] = {key: each.model for key, each in records.items()}
+                    self._models[model_id] = {key: record.model for key, record in records.items()}
                 book.models |= self._models[model_id]
 
     async def standing(self, book: "rulebook.Rulebook", twin: Twin) -> "rulebook.Standing":
         """Reads what a book needs to bind a twin: its model, and the rules that followed it."""
         followed = []
-        if any(each.definition.second.subtypes for each in book.rules.values()):
+        if any(rule.definition.second.subtypes for rule in book.rules.values()):
             await self.read_models(book, [twin.model])
-        has_terms = any(each.has_terms for each in self.rules)
+        has_terms = any(rule.has_terms for rule in self.rules)
         if has_terms or (self.has_unlisted and await self.has(Feature.SECOND_EDITION)):
             rules = await twin_rules.reported(self._session, twin.id, None)
-            followed = [each for each in rules if each.followed]
+            followed = [rule for rule in rules if rule.followed]
         return rulebook.Standing(twin.id, twin.owner, twin.model, followed)
 
     async def twin(self, twin_id: str) -> Twin | None:
@@ -252,7 +260,7 @@ class RuleCache:
             ids = frozenset(book.binding(rulebook.Standing(twin.id, twin.owner, twin.model)))
             if is_whole := is_whole or bool(ids):  # one that has followed may displace these
                 ids = frozenset(book.binding(await self.standing(book, twin)))
-            latest_us = {each.name: each.latest_us for each in twin.series}
+            latest_us = {series.name: series.latest_us for series in twin.series}
             writing = self.writing[twin_id] = Writing(ids, latest_us, is_whole=is_whole)
         return writing
 
@@ -267,12 +275,13 @@ class RuleCache:
 async def _has_any_rule(node: RemoteNode, seconds: float) -> bool:
     """Asks without loading the modules that read a rule, which a short command would feel."""
     page = await node.consortium.ListRules(ListRulesRequest(), timeout=seconds)
-    return any(each.key != CONSORTIUM_KEY for each in page.records)
+    return any(record.key != CONSORTIUM_KEY for record in page.records)
 
 
 async def all_rules(reads: Reads, timeout_seconds: float | None) -> "list[rule_records.RuleRecord]":
     """Returns the newest version and the accepted versions of every rule."""
-    request, rules = ListRulesRequest(), []
+    request = ListRulesRequest()
+    rules = []
     while True:
         versions, request.after_name = await reads.rule_page(request, timeout_seconds)
         rules += versions
@@ -282,7 +291,7 @@ async def all_rules(reads: Reads, timeout_seconds: float | None) -> "list[rule_r
 
 def read_along(definition: "rule_definitions.Definition") -> set[str]:
     """Returns the relationships whose only target a rule reads."""
-    related = (each for each in definition.paths if each.startswith(expressions.RELATED))
+    related = (path for path in definition.paths if path.startswith(expressions.RELATED))
     return {expressions.related_path(each)[0] for each in related}
 
 
@@ -293,7 +302,8 @@ def harmless(name: str) -> str:
 
 def first_few(findings: Iterable[Finding]) -> list[Finding]:
     """Returns the findings that are spelled out, warnings first, and a count of the others."""
-    distinct = sorted(dict.fromkeys(findings), key=lambda each: each.weight is Weight.NOTE)
-    first, rest = distinct[:_SPELLED_OUT_MAX], distinct[_SPELLED_OUT_MAX:]
+    distinct = sorted(dict.fromkeys(findings), key=lambda finding: finding.weight is Weight.NOTE)
+    first = distinct[:_SPELLED_OUT_MAX]
+    rest = distinct[_SPELLED_OUT_MAX:]
     text = f"And {len(rest)} more like these. Mend these first, then check again."
     return [*first, Finding("MORE_FINDINGS", text, rest[0].weight)] if rest else first

@@ -26,9 +26,13 @@ async def of_rule(cache: RuleCache, book: Rulebook, rule: RuleRecord) -> list[Fi
     """Returns the warnings for a version, whichever of the two it is."""
     if rule.kind != "when":
         return []
-    known = (each for each in book.rules.values() if not each.disabled)
-    others = [each for each in known if each.name != rule.name and each.kind == "when"]
-    pairs = [(rule, rule), *((rule, it) for it in others), *((it, rule) for it in others)]
+    known = (record for record in book.rules.values() if not record.disabled)
+    others = [record for record in known if record.name != rule.name and record.kind == "when"]
+    pairs = [
+        (rule, rule),
+        *((rule, other) for other in others),
+        *((other, rule) for other in others),
+    ]
     effects = [(*pair, *each) for pair in pairs for each in _awaited(*pair)]
     return first_few(
         [
@@ -41,14 +45,20 @@ async def of_rule(cache: RuleCache, book: Rulebook, rule: RuleRecord) -> list[Fi
 
 def _awaited(setter: RuleRecord, waiter: RuleRecord) -> Iterator[tuple[RuleAction, str]]:
     """Yields each action, with a path, that may make a condition true which no trigger tests."""
-    actions = [it for it in setter.definition.when.actions if _assignments(it)]
+    actions = [
+        rule_action for rule_action in setter.definition.when.actions if _assignments(rule_action)
+    ]
     if not actions or setter.edition == waiter.edition == 1:
         return
     definition = read_definition(waiter.definition)
     if definition.second and definition.second.is_timed and not definition.second.reads_before:
         return
     for action in actions:
-        paths = (each.path for each in _assignments(action) if _may_satisfy(each, definition))
+        paths = (
+            assignment.path
+            for assignment in _assignments(action)
+            if _may_satisfy(assignment, definition)
+        )
         if path := next(paths, ""):
             yield action, path
 
@@ -64,7 +74,7 @@ def _may_satisfy(assignment: Assignment, waiter: Definition) -> bool:
             meter = Meter(MAX_STEPS)
             value = evaluate(read_expression(assignment.value), lambda _: MISSING, 0, meter)
             return holds(condition, lambda _: value, 0, Budget(MAX_STEPS))
-    return any(overlap(assignment.path, each) for each in own_paths(condition.paths))
+    return any(overlap(assignment.path, path) for path in own_paths(condition.paths))
 
 
 async def _reaches(
@@ -72,7 +82,8 @@ async def _reaches(
 ) -> bool:
     """Returns whether an action may change a twin that another rule is for."""
     own_id, awaited_id = setter.definition.twin_id, waiter.definition.twin_id
-    own, model = await _model(cache, setter), await _model(cache, waiter)
+    own = await _model(cache, setter)
+    model = await _model(cache, waiter)
     await cache.read_models(book, [own, model, action.create.model])
     if action.HasField("create"):
         return book.is_for(waiter, "", action.create.model)

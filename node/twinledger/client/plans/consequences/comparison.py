@@ -33,47 +33,65 @@ def compare(before: Excerpt, after: Excerpt, member: str) -> list[Finding]:
     """Returns what a member's transaction ends or starts for twins, and the faults that it adds."""
     running = _bindings(before)
     earlier = {*faults(before, running)}
-    added = [each for each in dict.fromkeys(faults(after, running)) if each not in earlier]
-    changes, fleet_changes, advice = list[Finding](), list[Finding](), list[Finding]()
-    certain = [each for each in added if (each.code, each.weight) == (LACKS_RIGHT, Weight.WARN)]
-    lacks = {(each.fields["rule"], each.fields["path"]) for each in certain}
+    added = [fault for fault in dict.fromkeys(faults(after, running)) if fault not in earlier]
+    changes = list[Finding]()
+    fleet_changes = list[Finding]()
+    advice = list[Finding]()
+    certain = [
+        finding for finding in added if (finding.code, finding.weight) == (LACKS_RIGHT, Weight.WARN)
+    ]
+    lacks = {(finding.fields["rule"], finding.fields["path"]) for finding in certain}
     for twin_id, twin in before.twins.items():
-        old, new = twin.standing, after.twins[twin_id].standing
+        old = twin.standing
+        new = after.twins[twin_id].standing
         changes += _of_twin(before, after, old, new)
         fleet_changes += _of_fleet_rules(before, after, old, new)
         for rule in after.book.binding(new).values() if lacks and old != new else ():
             grants = _fleet_grants(after, new.owner, rule)
-            advice += [_advice(rule, it, True) for it in grants if (rule.id, it.path) in lacks]
-    accepted, advised = {each.id for each in before.book.accepted_by(member)}, list[FleetRule]()
+            advice += [
+                _advice(rule, grant, True) for grant in grants if (rule.id, grant.path) in lacks
+            ]
+    accepted = {record.id for record in before.book.accepted_by(member)}
+    advised = list[FleetRule]()
     idle = after.book.rules.keys() - {rule_id for rule_id, _ in _bindings(after)}
     for rule in after.book.accepted_by(member):
         grants = _fleet_grants(after, member, rule)
         if rule.id in accepted:
-            known = {each.path for each in _fleet_grants(before, member, rule)} if grants else ()
-            grants = [each for each in grants if each.path not in known]
+            known = {grant.path for grant in _fleet_grants(before, member, rule)} if grants else ()
+            grants = [grant for grant in grants if grant.path not in known]
         elif member in after.fleets:
             advised += grants
         elif rule.member != member:
             advice += _advice_without_fleets(rule, rule.id in dict(lacks))
         advice += [
-            _advice(rule, it, rule.id in idle or (rule.id, it.path) in lacks) for it in grants
+            _advice(rule, grant, rule.id in idle or (rule.id, grant.path) in lacks)
+            for grant in grants
         ]
     if advised:  # of each twin, only what those grants would leave is said
         puts = [
-            put_fleet_rule(it.model, access_rule(it.subject.text, [it.permissions], path=it.path))
-            for it in advised
+            put_fleet_rule(
+                fleet_rule.model,
+                access_rule(
+                    fleet_rule.subject.text, [fleet_rule.permissions], path=fleet_rule.path
+                ),
+            )
+            for fleet_rule in advised
         ]
         left = {*faults(after.after(puts, member), running)}
-        added = [each for each in added if each.code != LACKS_RIGHT or each in left]
+        added = [finding for finding in added if finding.code != LACKS_RIGHT or finding in left]
     return [*changes, *first_few(fleet_changes), *first_few(advice), *first_few(_by_writer(added))]
 
 
 def _by_writer(findings: list[Finding]) -> list[Finding]:
     """Returns findings with only one for a device that is locked out of several series."""
     groups = dict[object, list[Finding]]()
-    for it in findings:
-        key = it.replace(it.fields["path"], "", 1) if it.code == "WRITER_LOCKED_OUT" else it
-        groups.setdefault((it.code, str(key)), []).append(it)
+    for finding in findings:
+        key = (
+            finding.replace(finding.fields["path"], "", 1)
+            if finding.code == "WRITER_LOCKED_OUT"
+            else finding
+        )
+        groups.setdefault((finding.code, str(key)), []).append(finding)
     merged = []
     for first, *rest in groups.values():
         if rest:
@@ -89,22 +107,31 @@ def rebound(before: Excerpt, after: Excerpt) -> set[str]:
 
 
 def _bindings(excerpt: Excerpt) -> set[tuple[str, str]]:
-    twins = (each.standing for each in excerpt.twins.values())
+    twins = (state.standing for state in excerpt.twins.values())
     return {(rule_id, twin.id) for twin in twins for rule_id in excerpt.book.binding(twin)}
 
 
 def _of_twin(before: Excerpt, after: Excerpt, old: Standing, new: Standing) -> Iterator[Finding]:
-    twin, rules = after.twins[new.id], after.book.binding(new)
+    twin = after.twins[new.id]
+    rules = after.book.binding(new)
     if old.owner != new.owner:
         yield from kept_content(new.id, twin.contents, new.owner)
         yield from kept_series(new.id, twin.private_series, new.owner)
     if (old.owner, old.model) != (new.owner, new.model):
         both = before.book.binding(old), rules
-        definitions = ({name: it.definition for name, it in each.items()} for each in both)
+        definitions = (
+            {name: version.definition for name, version in each.items()} for each in both
+        )
         yield from ended_and_started(old, new, *definitions)
     lost = {name for name, _ in before.twins[old.id].links.keys() - twin.links.keys()}
-    for rule in (each for each in rules.values() if each.has_terms and not twin.is_retired):
-        names = [it for it in read_definition(rule.definition).relationships if it in lost]
+    for rule in (
+        version for version in rules.values() if version.has_terms and not twin.is_retired
+    ):
+        names = [
+            relationship
+            for relationship in read_definition(rule.definition).relationships
+            if relationship in lost
+        ]
         texts = [
             f"raises the alarm {NOTICE_UNRELATED} on {new.id}, which loses a {it}" for it in names
         ]
@@ -121,11 +148,14 @@ def ended_and_started(
     new: Mapping[str, RuleDefinition],
 ) -> Iterator[Finding]:
     """Yields a warning for each rule that ends or starts, unless a copy takes its place."""
-    owner, model = harmless(after.owner), harmless(after.model)
+    owner = harmless(after.owner)
+    model = harmless(after.model)
     change = "transfer" if after.owner != twin.owner else "migration"
     is_migrated = after.model != twin.model
     for rule_id, rule in old.items():
-        if rule_id not in new and not any(_replaces(each, rule) for each in new.values()):
+        if rule_id not in new and not any(
+            _replaces(definition, rule) for definition in new.values()
+        ):
             if after.owner == twin.owner and rule.second.subtypes:
                 reason = f"{model} is no subtype or later version of {harmless(rule.model)}"
             elif rule.model not in ("", after.model) and not rule.second.subtypes and is_migrated:
@@ -141,7 +171,9 @@ def ended_and_started(
             text = f"{end} for {twin.id}: {reason}."
             yield Finding("RULE_ENDS", text, rule=rule_id, twin=twin.id, cause=change)
     for rule_id, rule in new.items():
-        if rule_id not in old and not any(_replaces(each, rule) for each in old.values()):
+        if rule_id not in old and not any(
+            _replaces(definition, rule) for definition in old.values()
+        ):
             start = f"The {change} starts the rule {rule_id} ({rule.WhichOneof('kind')})"
             text = f"{start} for {twin.id}: {owner} has accepted it."
             yield Finding("RULE_STARTS", text, rule=rule_id, twin=twin.id)
@@ -157,7 +189,7 @@ def _of_fleet_rules(
     before: Excerpt, after: Excerpt, old: Standing, new: Standing
 ) -> Iterator[Finding]:
     """Yields the fleet rules that end or start as a side effect of a change of their twin."""
-    had, has = ({*each.twins[new.id].policy.sign_offs} for each in (before, after))
+    had, has = ({*excerpt.twins[new.id].policy.sign_offs} for excerpt in (before, after))
     if (old.owner, old.model) != (new.owner, new.model):
         cause = "transfer" if old.owner != new.owner else "migration"
     elif had != has:
@@ -166,11 +198,11 @@ def _of_fleet_rules(
         return
     earlier, later = (
         [
-            (twin.owner, it)
-            for it in each.access(twin).policy.fleet_rules
-            if in_force(it, each.now_us)
+            (twin.owner, fleet_rule)
+            for fleet_rule in excerpt.access(twin).policy.fleet_rules
+            if in_force(fleet_rule, excerpt.now_us)
         ]
-        for each, twin in ((before, old), (after, new))
+        for excerpt, twin in ((before, old), (after, new))
     )
     for code, verb, rules, others in (
         ("FLEET_RULE_ENDS", "ends", earlier, later),
@@ -188,7 +220,8 @@ def _fleet_grants(excerpt: Excerpt, owner: str, rule: RuleVersion) -> Sequence[F
     """Returns the fleet grants that a rule for a model lacks on an owner's future twins."""
     if not (model := rule.definition.model) or owner not in excerpt.fleets:
         return ()
-    access, grants = excerpt.access(Standing("", owner, model)), dict[str, FleetRule]()
+    access = excerpt.access(Standing("", owner, model))
+    grants = dict[str, FleetRule]()
     subject = Subject.parse(f"member:{rule.member}:operator")
     fleet = excerpt.fleets[owner].get(fleet_name(model), NO_POLICY)
     for need in needs_of(rule.definition):
@@ -204,10 +237,13 @@ def _fleet_grants(excerpt: Excerpt, owner: str, rule: RuleVersion) -> Sequence[F
 
 def _advice(rule: RuleVersion, grant: FleetRule, is_lacking: bool) -> Finding:
     """It is only a note if the twins that were examined have, or may have, their own grants."""
-    words, model, path = to_json(grant.permissions), harmless(grant.model), grant.path
+    words = to_json(grant.permissions)
+    model = harmless(grant.model)
+    path = grant.path
     subject = grant.subject.text
     command = Step.GRANT_FLEET.inline(model=model, subject=subject, permission=words, path=path)
-    weight, effect = Weight.WARN, f"Without it, it will {effect_of_lack(rule, grant.permissions)}"
+    weight = Weight.WARN
+    effect = f"Without it, it will {effect_of_lack(rule, grant.permissions)}"
     if not is_lacking:
         weight, effect = Weight.NOTE, "No twin was found to lack it, but a new one would"
     text = f"{rule.id} needs the permission {listing(words)} at {path} of each twin of {model}."

@@ -90,14 +90,15 @@ class Excerpt:
         names = self.book.fleet_names(twin.model)
         fleet = {name: it for name, it in self.fleets.get(twin.owner, {}).items() if name in names}
         policy = self.twins[twin.id].policy if twin.id else NO_POLICY
-        owner, whole = MemberName(twin.owner), policy.with_fleet(fleet, self.now_us)
+        owner = MemberName(twin.owner)
+        whole = policy.with_fleet(fleet, self.now_us)
         custodian = self.twins[twin.id].custodian if twin.id else None
         return Access(owner, whole, self.now_us, MemberName(custodian or owner))
 
     def after(self, operations: Sequence[Operation], member: str) -> "Excerpt":
         """Returns a copy to which a member's operations are applied."""
         book = Rulebook({**self.book.rules}, {**self.book.models})
-        twins = {twin_id: replace(each) for twin_id, each in self.twins.items()}
+        twins = {twin_id: replace(state) for twin_id, state in self.twins.items()}
         after = replace(self, book=book, twins=twins, fleets={**self.fleets}, expected=set())
         for operation in operations:
             book.apply(operation, member)
@@ -111,13 +112,14 @@ class Excerpt:
 def _apply(excerpt: Excerpt, kind: str, body: Any, member: str) -> None:
     if kind == "register_model":
         owners = {it for rule in excerpt.book.rules.values() for it in rule.accepted_by}
-        excerpt.expected |= {Standing("", each, body.model.id) for each in owners}
+        excerpt.expected |= {Standing("", owner, body.model.id) for owner in owners}
     elif kind == "create_twin":
         excerpt.expected.add(Standing("", member, body.model))
         standing = Standing(body.twin_id, member, body.model)
         excerpt.twins[body.twin_id] = TwinState(standing, body.model, is_new=True)
     elif kind in ("put_fleet_rule", "delete_fleet_rule") and member in excerpt.fleets:
-        fleet, name = excerpt.fleets[member], fleet_name(body.model)
+        fleet = excerpt.fleets[member]
+        name = fleet_name(body.model)
         excerpt.fleets[member] = {**fleet, name: _policy(fleet.get(name, NO_POLICY), kind, body)}
     elif kind == "revoke_identity" and (record := excerpt.identities.get(body.identity)):
         excerpt.identities = {**excerpt.identities, body.identity: replace(record, revoked=True)}
@@ -136,7 +138,7 @@ def _change(twin: TwinState, book: Rulebook, kind: str, body: Any, member: str) 
         case "hand_over":
             twin.custodian = body.receiver
         case "end_rule":
-            kept = [each for each in twin.standing.followed if each.name != body.rule]
+            kept = [version for version in twin.standing.followed if version.name != body.rule]
             twin.standing = twin.standing._replace(followed=kept)
         case "retire_twin":
             twin.is_retired = True

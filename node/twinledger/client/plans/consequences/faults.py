@@ -50,7 +50,8 @@ def faults(excerpt: Excerpt, running: Collection[tuple[str, str]]) -> Iterator[F
     A target or a related value that is merely absent counts only for the `running` pairs of a rule
     and a twin. The others are still being set up.
     """
-    book, gone = excerpt.book, ended(excerpt.identities.values(), excerpt.now_us)
+    book = excerpt.book
+    gone = ended(excerpt.identities.values(), excerpt.now_us)
     model_of = cache(lambda it: TwinModel(it, book.models) if it in book.models else None)
     yield from _omissions(excerpt)
     for future in sorted(excerpt.expected):
@@ -81,7 +82,9 @@ class _Bound:
     """One rule on one twin."""
 
     def __init__(self, excerpt: Excerpt, rule: RuleVersion, twin: TwinState) -> None:
-        self._excerpt, self._rule, self._twin = excerpt, rule, twin
+        self._excerpt = excerpt
+        self._rule = rule
+        self._twin = twin
         self._id = harmless(twin.standing.id)
         self._definition = definition = read_definition(rule.definition)
         self._condition_reads = definition.second.relationships if definition.second else []
@@ -90,11 +93,11 @@ class _Bound:
     def obstacles(self, *, is_running: bool) -> Iterator[Finding]:
         """Yields what keeps it from reading, from acting, or from being true."""
         rule, twin = self._rule, self._twin
-        for each in twin.contents:
-            if any(overlap(each.path, path) for path in self._definition.watched_paths):
-                text = f"{rule.id} does not see {harmless(each.path)} of {self._id}"
+        for content in twin.contents:
+            if any(overlap(content.path, path) for path in self._definition.watched_paths):
+                text = f"{rule.id} does not see {harmless(content.path)} of {self._id}"
                 yield self._finding(
-                    "RULE_MISSES_DATA", f"{text}, which is private.", path=each.path
+                    "RULE_MISSES_DATA", f"{text}, which is private.", path=content.path
                 )
         for name in self._definition.relationships:
             for text in self._of_relationship(name, is_running=is_running):
@@ -115,11 +118,16 @@ class _Bound:
             )
 
     def _of_relationship(self, name: str, *, is_running: bool) -> Iterator[str]:
-        rule, twin, fan_out = self._rule, self._twin, self._definition.fan_out
-        actions = (it for it in self._definition.actions if it.kind is not ActionKind.CREATE)
-        acts = any(it.relationship == name and not it.each for it in actions)
+        rule = self._rule
+        twin = self._twin
+        fan_out = self._definition.fan_out
+        actions = (
+            action for action in self._definition.actions if action.kind is not ActionKind.CREATE
+        )
+        acts = any(action.relationship == name and not action.each for action in actions)
         reads = name in read_along(self._definition)
-        ids, fails = twin.targets(name), f"will fail whenever it fires on {self._id}"
+        ids = twin.targets(name)
+        fails = f"will fail whenever it fires on {self._id}"
         if len(ids) > 1 and (acts or reads):
             if name in self._condition_reads:
                 verb = "reject changes of" if rule.kind == "require" else "fail on"
@@ -147,15 +155,19 @@ class _Bound:
                 yield f"{fails} {its} was related by {harmless(maker)}. Relate it anew as the owner"
 
     def _of_right(self, right: rule_rights.MissingRight) -> Finding:
-        rule, permission = self._rule, str(right.permission.name).lower()
+        rule = self._rule
+        permission = str(right.permission.name).lower()
         finding = partial(self._finding, twin=right.twin_id, path=right.path, permission=permission)
-        twin_id, member = harmless(right.twin_id), harmless(right.relater or rule.member)
+        twin_id = harmless(right.twin_id)
+        member = harmless(right.relater or rule.member)
         need = f"the permission {permission} at {right.path} of {twin_id}"
-        text, twin = f"{rule.id} lacks {need}", self._excerpt.twins[right.twin_id]
+        text = f"{rule.id} lacks {need}"
+        twin = self._excerpt.twins[right.twin_id]
         if right.sign_off:
             text += ": that needs a sign-off, for which a rule never counts."
             return finding(LACKS_RIGHT, text)
-        access, caller = self._excerpt.access(twin.standing), acting_identity(f"{member}/@")
+        access = self._excerpt.access(twin.standing)
+        caller = acting_identity(f"{member}/@")
         revocation = access.decide(caller, right.permission, right.path).rule
         is_revoked = revocation and revocation.path == right.path  # which beats every grant
         if (twin.is_new or twin.hides_policy) and not is_revoked:
@@ -170,13 +182,15 @@ class _Bound:
         needs = needs_of(rule.definition) if not right.relater else ()
         part = right.path, twin is not self._twin
         alike = (it.permission for it in needs if (it.path, bool(it.relationship)) == part)
-        words, to = to_json(reduce(or_, alike, right.permission)), f"member:{member}:operator"
+        words = to_json(reduce(or_, alike, right.permission))
+        to = f"member:{member}:operator"
         step = Step.GRANT_ACCESS.inline(twin=twin_id, subject=to, permission=words, path=right.path)
         text += f" To grant it: {step}"
         return finding(LACKS_RIGHT, text)
 
     def _is_false(self, is_running: bool) -> bool:
-        budget, now_us = Budget(MAX_STEPS), self._excerpt.now_us
+        budget = Budget(MAX_STEPS)
+        now_us = self._excerpt.now_us
         try:
             read = at_rest(self._read, budget)
             return budget.evaluate(self._definition.expression, read, now_us) is not True
@@ -192,7 +206,7 @@ class _Bound:
             if len(twin.targets(name)) != 1 or not self._targets(name):
                 raise _UnknownError
             (twin,) = self._targets(name)
-        if key := next((each for each in leaf_keys(path) if each in twin.values), ""):
+        if key := next((leaf_key for leaf_key in leaf_keys(path) if leaf_key in twin.values), ""):
             return entry_at(twin.values[key], key, path)
         if twin.hides_parts:
             raise _UnknownError
@@ -200,7 +214,9 @@ class _Bound:
 
     def misfits(self, model_of: Callable[[str], TwinModel | None]) -> Iterator[Finding]:
         """Yields each name that means something else than in the model that it was written for."""
-        rule, twin, model = self._rule, self._twin, self._twin.standing.model
+        rule = self._rule
+        twin = self._twin
+        model = self._twin.standing.model
         stays = model != twin.stored_model and (rule.has_terms or rule.definition.twin_id)
         if stays and (problem := self._problem()):
             text = f"The rule {rule.id} stays with {self._id}, but does not fit its new model"
@@ -208,9 +224,10 @@ class _Bound:
             return
         own = rule.definition.model or twin.stored_model
         for name, _, path in uses_of(rule.definition):
-            for each in self._targets(name) if name else [twin]:
+            for target in self._targets(name) if name else [twin]:
                 declared = source.target_id(name) if name and (source := model_of(own)) else ""
-                meant, actual = declared or each.stored_model if name else own, each.standing.model
+                meant = declared or target.stored_model if name else own
+                actual = target.standing.model
                 old, new = (model_of(meant), model_of(actual)) if meant != actual else (None, None)
                 if old and new and (change := old.change_in(new, path)):
                     how = f"reaches, as the {name} of {self._id}," if name else "also binds"
@@ -218,7 +235,8 @@ class _Bound:
                     yield Finding(_MISFIT, text, rule=rule.id, model=actual, path=path)
 
     def _problem(self) -> str:
-        own, standing = self._definition.to_message(), self._twin.standing
+        own = self._definition.to_message()
+        standing = self._twin.standing
         own.twin_id = standing.id
         if own.second.subtypes:
             own.second.subtypes = False
@@ -238,10 +256,11 @@ class _Bound:
 
 def _omissions(excerpt: Excerpt) -> Iterator[Finding]:
     """Yields the rules that leave out a subtype or later version of which twins are expected."""
-    for member in sorted({each.owner for each in excerpt.expected}):
-        wanted = {each.model for each in excerpt.expected if each.owner == member}
-        own, parents = excerpt.book.accepted_by(member), excerpt.book.ancestry(*wanted)
-        copies = [each.definition for each in own]
+    for member in sorted({standing.owner for standing in excerpt.expected}):
+        wanted = {standing.model for standing in excerpt.expected if standing.owner == member}
+        own = excerpt.book.accepted_by(member)
+        parents = excerpt.book.ancestry(*wanted)
+        copies = [record.definition for record in own]
         for rule in own:
             if omitted := [it for it in left_out(rule.definition, parents, copies) if it in wanted]:
                 text = f"The rule {rule.id}, which {member} has accepted,"
@@ -250,25 +269,27 @@ def _omissions(excerpt: Excerpt) -> Iterator[Finding]:
 
 
 def _of_sign_offs(excerpt: Excerpt, twin: TwinState, gone: set[str]) -> Iterator[Finding]:
-    for each in twin.policy.sign_offs if excerpt.members else ():
-        lost = missing_parties(each.parties, each.required, excerpt.members, gone)
-        if lost and in_force(each, excerpt.now_us):
-            where = harmless(twin.standing.id) + f" at {each.path}" * bool(each.path)
+    for sign_off in twin.policy.sign_offs if excerpt.members else ():
+        lost = missing_parties(sign_off.parties, sign_off.required, excerpt.members, gone)
+        if lost and in_force(sign_off, excerpt.now_us):
+            where = harmless(twin.standing.id) + f" at {sign_off.path}" * bool(sign_off.path)
             text = f"The sign-off of {where} cannot be met, nor lifted: {some(lost)} cannot sign."
-            if missing_parties(each.parties, each.required, excerpt.members, set()):
+            if missing_parties(sign_off.parties, sign_off.required, excerpt.members, set()):
                 text += VOTE_RELEASES
-            yield Finding("SIGN_OFF_UNMEETABLE", text, twin=twin.standing.id, path=each.path)
+            yield Finding("SIGN_OFF_UNMEETABLE", text, twin=twin.standing.id, path=sign_off.path)
 
 
 def _of_writers(excerpt: Excerpt, twin: TwinState, gone: set[str]) -> Iterator[Finding]:
     """Yields the devices that may not go on recording. A person would see the refusal."""
-    access, twin_id = excerpt.access(twin.standing), twin.standing.id
+    access = excerpt.access(twin.standing)
+    twin_id = twin.standing.id
     for path, name in () if twin.hides_policy else twin.writers.items():
         device = excerpt.identities.get(name)
         if device is None or name in gone or device.role is not Role.DEVICE:
             continue
         is_enough = all(
-            signed_enough(it, [device]) for it in access.sign_offs(Permission.WRITE, path)
+            signed_enough(sign_off, [device])
+            for sign_off in access.sign_offs(Permission.WRITE, path)
         )
         if not (is_enough and access.decide(device, Permission.WRITE, path).allowed):
             text = harmless(f"The device {name} records {path} of {twin_id}")

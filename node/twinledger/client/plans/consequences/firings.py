@@ -33,20 +33,24 @@ async def without_judged(
     session: Session, cache: RuleCache, firings: Sequence[Firing]
 ) -> list[Firing]:
     """Leaves out each unknown duration of a rule that only raises alarms: mirrors judge those."""
-    doubts = {it.position: it.rule for it in firings if it.detail.endswith(UNKNOWN_DURATION)}
-    if doubts and {*doubts.values()} - {each.id for each in cache.rules}:
+    doubts = {
+        firing.position: firing.rule
+        for firing in firings
+        if firing.detail.endswith(UNKNOWN_DURATION)
+    }
+    if doubts and {*doubts.values()} - {rule.id for rule in cache.rules}:
         async with best_effort(session, None):
             await cache.refresh(_RULES_AGE_SECONDS)
-    return [it for it in firings if doubts.get(it.position) not in cache.only_raising]
+    return [firing for firing in firings if doubts.get(firing.position) not in cache.only_raising]
 
 
 def failures(firings: Iterable[Firing], *, simulated: bool = False) -> Iterator[Finding]:
     """Yields a warning for each rule that failed, with like failures taken together."""
     groups: dict[tuple[str, str, str], list[Firing]] = {}
-    for each in firings:
-        if each.failed:
-            origin = each.twin_id if each.related_id else ""
-            groups.setdefault((each.rule, each.code, origin), []).append(each)
+    for firing in firings:
+        if firing.failed:
+            origin = firing.twin_id if firing.related_id else ""
+            groups.setdefault((firing.rule, firing.code, origin), []).append(firing)
     fails, takes = ("would fail", "would take") if simulated else ("failed", "took")
     for (rule, _, origin), alike in groups.items():
         by_twin = {each.related_id or each.twin_id: each for each in alike}
@@ -55,12 +59,12 @@ def failures(firings: Iterable[Firing], *, simulated: bool = False) -> Iterator[
             by_twin = {twins: alike[0]}
         elif len(by_twin) > _SPELLED_OUT_MAX:
             by_twin = {some(by_twin): alike[0]}
-        for twins, each in by_twin.items():
-            reason = ": ".join(filter(None, (each.code, each.detail))) or "no reason given"
+        for twins, firing in by_twin.items():
+            reason = ": ".join(filter(None, (firing.code, firing.detail))) or "no reason given"
             text = f"The rule {rule} {fails} on {twins} ({reason})."
             text += f" The transaction itself {takes} effect."
             advice = f" {rule_terms.REFUSED_TWINS}." if origin and not simulated else ""
-            fields = {"rule": rule, "twin": each.twin_id, "error": each.code}
+            fields = {"rule": rule, "twin": firing.twin_id, "error": firing.code}
             yield Finding("RULE_FAILED", text.replace("`", "'") + advice, **fields)
 
 
@@ -73,9 +77,10 @@ async def unfinished(
     such an action, since one that reached no twin can look like any other firing.
     """
     begun = _begun(receipt.firings, known)
-    if not begun or any(each.kind is EventKind.RULE_TRIGGERED for each in receipt.events):
+    if not begun or any(event.kind is EventKind.RULE_TRIGGERED for event in receipt.events):
         return []
-    warnings, unread = [], {*begun}
+    warnings = []
+    unread = {*begun}
     async with best_effort(session, None):
         for twin_id in [*dict.fromkeys(twin_id for _, twin_id in begun)][:_TWINS_READ_MAX]:
             with suppress_codes(Code.TWIN_NOT_FOUND):
@@ -85,16 +90,20 @@ async def unfinished(
                         if not progress.finished:
                             text = f"is not finished with {harmless(twin_id)}: {progress}"
                             warnings.append(_advice(rule.id, twin_id, text))
-    if unread and sum(bool(each.related_id) for each in receipt.firings) >= _FULL_PARTS_MIN:
+    if unread and sum(bool(firing.related_id) for firing in receipt.firings) >= _FULL_PARTS_MIN:
         twins = some({twin_id for _, twin_id in unread})
         warnings.append(_advice(*min(unread), f"may not have reached each twin related to {twins}"))
     return warnings
 
 
 def _begun(firings: Sequence[Firing], known: set[str]) -> list[tuple[str, str]]:
-    fired = [each for each in firings if not each.failed and not each.related_id]
-    rules = known | {each.rule for each in firings if each.related_id}
-    return [(each.rule, each.twin_id) for each in fired if each.rule in rules or not each.events]
+    fired = [firing for firing in firings if not firing.failed and not firing.related_id]
+    rules = known | {firing.rule for firing in firings if firing.related_id}
+    return [
+        (firing.rule, firing.twin_id)
+        for firing in fired
+        if firing.rule in rules or not firing.events
+    ]
 
 
 def _advice(version: str, twin_id: str, text: str) -> Finding:

@@ -143,7 +143,7 @@ async def _approved_plan(session: Session, operation: Operation) -> tuple[Plan |
     elif join_file := operation.propose.admit_member.join_file:
         change = AdmitMember(join_file)
     elif limits := operation.propose.change_rules.limits:
-        change = ChangeRules((), tuple((each.name, each.value) for each in limits))
+        change = ChangeRules((), tuple((limit.name, limit.value) for limit in limits))
     if change is not None:
         planned = (await session.read(read_consortium)).plan(change)
         return planned, planned.approvals_needed <= 1
@@ -209,13 +209,14 @@ async def check_removal(session: Session, planned: Plan, seconds: float = math.i
         if time.monotonic() > deadline:
             detail = f"{needed} other nodes must certify the removal, and {able} answer now"
             staying = [node.node_id for _, node in planned.after.nodes]
-            if silent := [each for each in staying if each not in answering_in(status)]:
+            if silent := [node_id for node_id in staying if node_id not in answering_in(status)]:
                 detail += (
                     f"; first start {silent[0]}, or have its member replace it"
                     " (docs/operations/replace.md)"
                 )
             if able < needed:
-                up, quorums = answering_in(status), map(Quorums.of, (planned.before, planned.after))
+                up = answering_in(status)
+                quorums = map(Quorums.of, (planned.before, planned.after))
                 stops = any(len(up.intersection(it.cosigning)) < it.certifying for it in quorums)
                 kind = _TooFewAnswer if stops else _NeedsLeavingNode
                 raise kind(Code.QUORUM_IMPOSSIBLE, detail)

@@ -97,11 +97,12 @@ class Lookout:
             LedgerError: if it `refuses`, as `governance.examine` does.
         """
         is_thorough = dry_run or (
-            is_thorough and not all(it.HasField("record") for it in operations)
+            is_thorough and not all(operation.HasField("record") for operation in operations)
         )
         if not is_thorough and self.is_idle(operations):
             return []
-        cache, kinds = self.cache, {*map(_kind_of, operations)}
+        cache = self.cache
+        kinds = {*map(_kind_of, operations)}
         findings: list[Finding] = []
         if not kinds.isdisjoint(_GOVERNING):
             findings = await governance.examine(
@@ -113,7 +114,8 @@ class Lookout:
         is_change = not kinds.isdisjoint(_CHANGES)
         if not (is_change or kinds & _EVERYDAY or "put_access_rule" in kinds):
             return findings
-        in_stream, is_patient = not (is_change or is_thorough), is_change or dry_run
+        in_stream = not (is_change or is_thorough)
+        is_patient = is_change or dry_run
         age = STREAM_AGE_SECONDS if in_stream else _PIPELINE_AGE_SECONDS * pipelined
         may_lock_out = not (in_stream or pipelined) and any(map(_may_lock_out, operations))
         notes_failure = bool(kinds & _ENDING_RULES) or (dry_run and cache.has_rules)
@@ -148,10 +150,10 @@ class Lookout:
     def is_idle(self, operations: Sequence[Operation]) -> bool:
         """Returns whether a write of a stream concerns no rule. Each of them pays for this."""
         cache = self.cache
-        for each in operations:
-            if (kind := each.WhichOneof("kind")) not in _EVERYDAY:
+        for operation in operations:
+            if (kind := operation.WhichOneof("kind")) not in _EVERYDAY:
                 return False
-            if cache.rules and (kind in cache.unseen_kinds or self._concerns(each, kind)):
+            if cache.rules and (kind in cache.unseen_kinds or self._concerns(operation, kind)):
                 return False
         return cache.is_fresh(STREAM_AGE_SECONDS)
 
@@ -175,9 +177,10 @@ class Lookout:
 
     def _may_be_read(self, operation: Operation, kind: str) -> bool:
         """Returns whether another twin's `require` may read one of the values that it writes."""
-        body, is_record = getattr(operation, kind), kind == "record"
-        for each in body.batches[:] if is_record else body.changes[:]:
-            path = each.series if is_record else each.path
+        body = getattr(operation, kind)
+        is_record = kind == "record"
+        for batch in body.batches[:] if is_record else body.changes[:]:
+            path = batch.series if is_record else batch.path
             if path.partition("/")[0] in self.cache.related_names:
                 return body.twin_id not in self.cache.unreached
         return False
@@ -186,23 +189,30 @@ class Lookout:
         self, operations: Sequence[Operation], member: str, *, in_stream: bool
     ) -> list[Finding]:
         """In a stream, the first new twin of a model stands for the others."""
-        cache, concerned, findings = self.cache, [], list[Finding]()
+        cache = self.cache
+        concerned = []
+        findings = list[Finding]()
         if not in_stream:
-            cache.unreached, cache.creating = set(), {}
-        for each in (it for it in operations if self._concerns(it, _kind_of(it))):
-            cache.unreached.discard(each.relate.target_id)
-            known = cache.creating.get((member, each.create_twin.model))
-            if known is None or each.create_twin.twin_id in cache.scopes:
-                concerned.append(each)
+            cache.unreached = set()
+            cache.creating = {}
+        for operation in (it for it in operations if self._concerns(it, _kind_of(it))):
+            cache.unreached.discard(operation.relate.target_id)
+            known = cache.creating.get((member, operation.create_twin.model))
+            if known is None or operation.create_twin.twin_id in cache.scopes:
+                concerned.append(operation)
             findings += known or ()
         if concerned and (cache.stream_reads_left > 0 or not in_stream):
             cache.stream_reads_left -= in_stream
             models = {each.create_twin.model for each in concerned if in_stream} - {""}
-            cache.creating |= {(member, each): [] for each in models}  # so no other call reads too
+            cache.creating |= {(member, name): [] for name in models}  # so no other call reads too
             reads = survey.Survey(self._session, cache, member, in_stream=in_stream)
             findings += await reads.findings(operations, concerned)
             for model in models:
-                about = [each for each in findings if model in each.fields.get("model", "").split()]
+                about = [
+                    finding
+                    for finding in findings
+                    if model in finding.fields.get("model", "").split()
+                ]
                 cache.creating[member, model] = about
         return findings
 

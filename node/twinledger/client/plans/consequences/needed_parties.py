@@ -71,7 +71,8 @@ class Losses:
 
     def warnings(self) -> list[Finding]:
         """Returns a finding for each kind of loss."""
-        name, warnings = self.name, []
+        name = self.name
+        warnings = []
         lift = "Have its parties lift or change it first (docs/operations/access.md)"
         for twins, advice in ((self.sign_offs, lift), (self.of_others, "Tell its owner")):
             if twins:
@@ -184,7 +185,10 @@ class _Search:
         def sign_offs_at(page: ListTwinsResponse, index: int) -> Sequence[SignOff]:
             if len(page.sign_offs) != len(page.twins):
                 raise LedgerError(Code.ANSWER_INCOMPLETE, "a list of twins lacks their sign-offs")
-            messages = {each.SerializeToString(): each for each in page.sign_offs[index].sign_offs}
+            messages = {
+                sign_off.SerializeToString(): sign_off
+                for sign_off in page.sign_offs[index].sign_offs
+            }
             for raw in messages.keys() - parsed.keys():
                 parsed[raw] = read_sign_off(messages[raw], WIDEST_LIMITS)
             return [parsed[raw] for raw in messages]
@@ -229,13 +233,18 @@ class _Search:
 
     async def _is_lost(self, parties: Sequence[Subject], required: int) -> bool:
         """Returns whether enough of the parties can sign now, but too few afterwards."""
-        if all(self._leaving.isdisjoint((_member_of(it), it.identity)) for it in parties):
+        if all(
+            self._leaving.isdisjoint((_member_of(subject), subject.identity)) for subject in parties
+        ):
             return False
-        members, known = [it.name for it in self._now.consortium.members], self._identities
-        for each in parties:
-            if each.identity and _member_of(each) in members:
-                await read_identity(self._reads, each.identity, known)
-        gone = ended((known.get(it.identity or "") for it in parties), self._session.time.now_us)
+        members = [member.name for member in self._now.consortium.members]
+        known = self._identities
+        for party in parties:
+            if party.identity and _member_of(party) in members:
+                await read_identity(self._reads, party.identity, known)
+        gone = ended(
+            (known.get(subject.identity or "") for subject in parties), self._session.time.now_us
+        )
         missing = partial(missing_parties, parties, required, members)
         return not missing(gone) and bool(missing(gone | self._leaving))
 
@@ -245,13 +254,19 @@ def missing_parties(
 ) -> list[str]:
     """Returns the parties that cannot sign, if too few are left without some who are `gone`."""
     left = {*members} - gone
-    missing = [it.text for it in parties if _member_of(it) not in left or it.identity in gone]
+    missing = [
+        party.text for party in parties if _member_of(party) not in left or party.identity in gone
+    ]
     return missing if len(parties) - len(missing) < required else []
 
 
 def ended(records: Iterable[IdentityRecord | None], now_us: int) -> set[str]:
     """Returns those that are revoked or expired. One that does not exist may still be admitted."""
-    return {it.identity for it in records if it and (it.revoked or 0 < it.valid_until_us <= now_us)}
+    return {
+        record.identity
+        for record in records
+        if record and (record.revoked or 0 < record.valid_until_us <= now_us)
+    }
 
 
 async def read_identity(
@@ -279,8 +294,14 @@ async def open_approvals(session: Session, before_number: int) -> tuple[list[App
 
     async def read(node: RemoteNode, seconds: float) -> tuple[list[ApprovalRecord], int]:
         page = await node.consortium.ListApprovals(request, timeout=seconds)
-        listed = (ApprovalRecord.decode(each.number, each.record) for each in page.approvals)
-        records = [it for it in listed if it.status_at(session.time.now_us) is ApprovalStatus.OPEN]
+        listed = (
+            ApprovalRecord.decode(approval.number, approval.record) for approval in page.approvals
+        )
+        records = [
+            record
+            for record in listed
+            if record.status_at(session.time.now_us) is ApprovalStatus.OPEN
+        ]
         return records, page.next_before_number
 
     return await session.read(read)

@@ -40,7 +40,8 @@ class _Span(NamedTuple):
 
 async def unseen(cache: RuleCache, operations: Sequence[Operation], now_us: int) -> list[Finding]:
     """Returns the warnings for a transaction."""
-    warnings, spans = await _of_private_values(cache, operations), _spans(operations)
+    warnings = await _of_private_values(cache, operations)
+    spans = _spans(operations)
     if cache.on_durations:
         warnings += await _of_samples(cache, spans, now_us, of_durations=True)
     return warnings + await _of_samples(cache, spans, now_us, of_durations=False)
@@ -48,17 +49,20 @@ async def unseen(cache: RuleCache, operations: Sequence[Operation], now_us: int)
 
 async def _of_private_values(cache: RuleCache, operations: Sequence[Operation]) -> list[Finding]:
     """Returns a warning for each rule that reads a property which gets a private value."""
-    warnings, reads_left = [], _TWINS_READ_MAX
-    for put in (each.put_content for each in operations if each.HasField("put_content")):
+    warnings = []
+    reads_left = _TWINS_READ_MAX
+    for put in (
+        operation.put_content for operation in operations if operation.HasField("put_content")
+    ):
         rules = [rule for rule, path in cache.on_properties if overlap(put.path, path)]
         writing = cache.writing.get(put.twin_id)
         if rules and not (writing and writing.is_whole) and reads_left:
             reads_left -= 1
             writing = await cache.start_writing(put.twin_id, is_whole=True)
         warnings += [
-            Finding(_CODE, _PRIVATE.format(each.id, put.path), rule=each.id, path=put.path)
-            for each in rules
-            if writing and each.id in writing.rules
+            Finding(_CODE, _PRIVATE.format(record.id, put.path), rule=record.id, path=put.path)
+            for record in rules
+            if writing and record.id in writing.rules
         ]
     return warnings
 
@@ -70,7 +74,8 @@ async def _of_samples(
 
     The call for durations comes first, since the other notes what was sent.
     """
-    texts, reads_left = dict[tuple[str, str], str](), _TWINS_READ_MAX
+    texts = dict[tuple[str, str], str]()
+    reads_left = _TWINS_READ_MAX
     for (twin_id, series), (count, oldest_us, newest_us) in spans.items():
         rules = _reading(cache.on_durations if of_durations else cache.on_series, twin_id, series)
         time_us, skips_some = (oldest_us, False) if of_durations else (newest_us, count > 1)
@@ -80,7 +85,7 @@ async def _of_samples(
         else:
             sent_us = writing.sent_us.get(series, time_us)
             is_doubtful = writing.latest_us.get(series, time_us) <= time_us < sent_us
-        if is_doubtful and reads_left and any((it.id, series) not in texts for it in rules):
+        if is_doubtful and reads_left and any((record.id, series) not in texts for record in rules):
             reads_left -= 1
             writing = await cache.start_writing(twin_id, is_whole=of_durations)
         if writing is None:
@@ -102,10 +107,12 @@ async def _of_samples(
 
 def _spans(operations: Sequence[Operation]) -> dict[tuple[str, str], _Span]:
     spans: dict[tuple[str, str], _Span] = {}
-    for record in (each.record for each in operations):
+    for record in (operation.record for operation in operations):
         for batch in record.batches:
             if times_us := batch.times_us:
-                key, first_us, last_us = (record.twin_id, batch.series), times_us[0], times_us[-1]
+                key = (record.twin_id, batch.series)
+                first_us = times_us[0]
+                last_us = times_us[-1]
                 count, oldest_us, newest_us = spans.get(key, (0, first_us, last_us))
                 count += len(times_us)
                 spans[key] = _Span(count, min(oldest_us, first_us), max(newest_us, last_us))

@@ -30,7 +30,7 @@ class OpenApprovals(NamedTuple):
 
     async def voided(self, session: Session, changed: set[str]) -> list[Finding]:
         """Returns the findings if these twins get other terms."""
-        touched = [each for each in self.records if not changed.isdisjoint(each.twins)]
+        touched = [record for record in self.records if not changed.isdisjoint(record.twins)]
         voided = {
             str(each.number): f"{each.number} ({harmless(min(changed.intersection(each.twins)))})"
             for each in reversed(touched[:_NAMED_MAX])
@@ -52,8 +52,8 @@ class OpenApprovals(NamedTuple):
 async def newest(session: Session, operations: Sequence[Operation]) -> OpenApprovals:
     """Reads them, without the one whose operations are being executed."""
     records, older = await open_approvals(session, 0)
-    records = [each for each in records if [*each.messages()] != [*operations]]
-    twin_ids: list[str] = [*dict.fromkeys(it for each in records for it in each.twins)]
+    records = [record for record in records if [*record.messages()] != [*operations]]
+    twin_ids: list[str] = [*dict.fromkeys(twin for record in records for twin in record.twins)]
     return OpenApprovals(records, twin_ids[:_TWINS_MAX], bool(older or twin_ids[_TWINS_MAX:]))
 
 

@@ -35,21 +35,26 @@ async def left_out(
     """Returns the readers that have left, or that a policy keeps out. `member` is the writer's."""
     named = [
         (body.twin_id, body.path, reader)
-        for put, share in ((it.put_content, it.share_content) for it in operations)
+        for put, share in (
+            (operation.put_content, operation.share_content) for operation in operations
+        )
         for body, readers in ((put, put.readers), (share, share.add))
         for reader in readers
         # A hand-over's photo is for its receiver, who may read it as the custodian.
         if reader != f"member:{member}" and not body.path.startswith(f"{CUSTODY_FILES}/")
     ]
     named += [
-        (each.twin_id, f"telemetry/{each.series[0]}", reader)
-        for each in (it.bind_series for it in operations if it.bind_series.series)
-        for reader in each.readers
+        (series.twin_id, f"telemetry/{series.series[0]}", reader)
+        for series in (
+            operation.bind_series for operation in operations if operation.bind_series.series
+        )
+        for reader in series.readers
         if reader not in (f"member:{member}", "all") and not is_custodian(reader)
     ]
     if not named:
         return []
-    findings, policies = list[Finding](), dict[str, TwinPolicy]()
+    findings = list[Finding]()
+    policies = dict[str, TwinPolicy]()
     unchecked = dict.fromkeys(named)
     async with best_effort(session, seconds), asyncio.timeout(_SECONDS_MAX):
         state = await PlainReads(session).consortium(None, allow_uncertified=True)
@@ -90,7 +95,11 @@ async def _admits(
     """Returns whether a reader may read a path; a whole member is judged by its operators."""
     if reader.identity:
         explanation = await PlainReads(session).explanation(twin_id, path, reader.identity, None)
-        return any(it.allowed for it in explanation.decisions if it.permission is Permission.READ)
+        return any(
+            decision.allowed
+            for decision in explanation.decisions
+            if decision.permission is Permission.READ
+        )
     anybody = IdentityRecord(IdentityName(f"{reader.member}/*"), b"", reader.role or Role.OPERATOR)
     return access_of(policy, session.time.now_us).decide(anybody, Permission.READ, path).allowed
 

@@ -21,9 +21,14 @@ async def remarks(
     cache: RuleCache, member: str, operations: Sequence[Operation], before: Rulebook, after: Excerpt
 ) -> list[Finding]:
     """Returns the findings about the rules that a member's transaction names."""
-    book, findings = after.book, list[Finding]()
+    book = after.book
+    findings = list[Finding]()
     accepted = book.accepted_in(operations)
-    added = [it for it in book.rules.values() if it.id not in before.rules and it not in accepted]
+    added = [
+        record
+        for record in book.rules.values()
+        if record.id not in before.rules and record not in accepted
+    ]
     for rule in (*added, *accepted):
         if rule.parties_left:
             text = f"{rule.id} has ended and binds no twin, because all its parties were removed."
@@ -42,19 +47,20 @@ async def _of_endings(
     cache: RuleCache, member: str, operations: Sequence[Operation], after: Excerpt
 ) -> list[Finding]:
     findings = []
-    for each in operations:
-        name = "" if each.disable_rule.everywhere else each.disable_rule.rule
+    for operation in operations:
+        name = "" if operation.disable_rule.everywhere else operation.disable_rule.rule
         if name and await _may_have_followed(cache, member, name):
             text = f"Any twin that {name} has followed from another owner or model stays bound. To"
             text += f" free one: {Step.END_RULE.inline(rule=name)}"
             findings.append(Finding("RULE_STAYS", text, rule=name))
-        elif twin := after.twins.get(each.end_rule.twin_id):
-            twin_id, owner = harmless(twin.standing.id), harmless(twin.standing.owner)
+        elif twin := after.twins.get(operation.end_rule.twin_id):
+            twin_id = harmless(twin.standing.id)
+            owner = harmless(twin.standing.owner)
             for rule_id, staying in after.book.binding(twin.standing).items():
-                if staying.name == each.end_rule.rule:
+                if staying.name == operation.end_rule.rule:
                     text = f"{owner} has accepted {rule_id}, which binds {twin_id} afterwards."
                     findings.append(Finding("RULE_STAYS", text, rule=rule_id, twin=twin_id))
-        elif removed := each.propose.remove_member.member:
+        elif removed := operation.propose.remove_member.member:
             findings += await of_removal(cache, removed)
     return findings
 
@@ -64,8 +70,8 @@ def _of_replacement(
 ) -> Iterator[Finding]:
     """Yields a finding if neither a new version nor a copy binds all twins of the old one."""
     is_wider = new.definition.second.subtypes and book.is_for(new, "", old.definition.model)
-    alike = [each for each in others if _scope(each) == _scope(old)]
-    has_copy = any(same_effect(old.definition, each.definition) for each in alike)
+    alike = [other for other in others if _scope(other) == _scope(old)]
+    has_copy = any(same_effect(old.definition, record.definition) for record in alike)
     if not (is_wider or has_copy or _scope(new) == _scope(old)):
         text = f"Accepting {new.id} ends {old.id} for {_scope(old)}, because a member has one"
         text += " version of a rule. To keep both, give the new one another name."
@@ -74,11 +80,11 @@ def _of_replacement(
 
 async def _may_have_followed(cache: RuleCache, member: str, name: str) -> bool:
     """Returns whether a member has accepted a rule, and some version has terms or is not listed."""
-    versions = [each for each in cache.rules if each.name == name]
-    if not any(member in each.accepted_by for each in versions):
+    versions = [rule for rule in cache.rules if rule.name == name]
+    if not any(member in version.accepted_by for version in versions):
         return False  # the error says the rest
     has_others = versions[0].latest > len(versions) and cache.has_unlisted
-    return any(it.has_terms for it in versions) or (
+    return any(version.has_terms for version in versions) or (
         has_others and await cache.has(Feature.SECOND_EDITION)
     )
 
@@ -86,7 +92,7 @@ async def _may_have_followed(cache: RuleCache, member: str, name: str) -> bool:
 async def of_removal(cache: RuleCache, member: str) -> list[Finding]:
     """Returns a warning for each rule that binds others, and is a member's or has it as a party."""
     staying = set[str]()
-    if any(member in each.parties for each in cache.rules):
+    if any(member in record.parties for record in cache.rules):
         agreed = await cache.reads.consortium(None, allow_uncertified=True)
         staying = {str(each.name) for each in agreed.consortium.members} - {member}
     warnings = []

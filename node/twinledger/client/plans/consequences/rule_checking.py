@@ -47,8 +47,9 @@ async def check(
     model_names = model_names or ModelNames(())
     parsed = await asyncio.to_thread(rule_text.outline, text, model_names)
     is_second = parsed.HasField("second") or default_edition == SECOND
-    names_models = parsed.model or any(each.create.model for each in parsed.when.actions)
-    twins, parents = [], await model_parents(reads) if names_models or is_second else {}
+    names_models = parsed.model or any(action.create.model for action in parsed.when.actions)
+    twins = []
+    parents = await model_parents(reads) if names_models or is_second else {}
     if parsed.twin_id:
         twins = [await reads.twin(parsed.twin_id, timeout_seconds)]
     elif not parsed.model.startswith(CHECKED_PREFIX):
@@ -62,12 +63,12 @@ async def check(
         for model_id in model_ids:
             if model_id.startswith(CHECKED_PREFIX) and model_id not in needed:
                 records = await resolve(reads, model_id, timeout_seconds)
-                needed.update({key: each.model for key, each in records.items()})
+                needed.update({key: record.model for key, record in records.items()})
 
     await read_models(sorted({twin_model, *rule_text.models_named(parsed)}))
     await read_models(rule_text.further_models(parsed, needed, twin_model, parents))
     series = {each.name for twin in twins for each in twin.series}
-    series |= {each.name for twin in twins for each in twin.private_series}
+    series |= {private_series.name for twin in twins for private_series in twin.private_series}
     return await asyncio.to_thread(
         rule_text.check_rule,
         text,
@@ -75,7 +76,7 @@ async def check(
         twin_model=twin_model,
         series=series,
         parents=parents,
-        others=[each.definition for each in others or () if not each.disabled],
+        others=[other.definition for other in others or () if not other.disabled],
         properties={name for twin in twins for name in twin.reported},
         members=members,
         default_edition=default_edition,

@@ -80,7 +80,7 @@ async def sampled_twins(
     for twin_id in await sampled_ids(reads, definition, owner):
         with suppress_codes(Code.TWIN_NOT_FOUND):
             twins.append(await reads.twin(twin_id, timeout_seconds))
-    return [each for each in twins if owner in ("", each.owner) and not each.retired]
+    return [twin for twin in twins if owner in ("", twin.owner) and not twin.retired]
 
 
 async def sampled_ids(reads: Reads, definition: RuleDefinition, owner: str) -> list[str]:
@@ -93,8 +93,8 @@ async def sampled_ids(reads: Reads, definition: RuleDefinition, owner: str) -> l
             model=model, owner=owner, only_active=True, page_size=SAMPLED_TWINS
         )
         async with aclosing(reads.summaries(request)) as summaries:
-            async for each in summaries:
-                ids.append(each.id)
+            async for summary in summaries:
+                ids.append(summary.id)
                 if len(ids) == SAMPLED_TWINS:
                     return ids
     return ids
@@ -111,9 +111,11 @@ async def missing_rights(
 
     `policy_of` returns None for a related twin that is hidden from the caller.
     """
-    accesses, missing = dict[str, Access | None](), list[MissingRight]()
+    accesses = dict[str, Access | None]()
+    missing = list[MissingRight]()
     for twin in twins:
-        links, ids = links_of(twin), {twin.id}
+        links = links_of(twin)
+        ids = {twin.id}
         for name in read_definition(definition).relationships:
             ids.update([target for each, target in links if each == name][:SAMPLED_TWINS])
         for twin_id in ids - accesses.keys():
@@ -131,7 +133,8 @@ def lacking(
     access_to: Callable[[str], Access | None],
 ) -> Iterator[MissingRight]:
     """Yields what a version lacks for one twin, there and on the targets whose access is known."""
-    caller, fan_out = acting_identity(version_name), read_definition(definition).fan_out
+    caller = acting_identity(version_name)
+    fan_out = read_definition(definition).fan_out
     buyers = [own.owner] if definition.second.follows and (own := access_to(twin_id)) else []
     for name, permission, path in [
         *needs_of(definition),
@@ -154,7 +157,7 @@ def lacking(
                 )
             elif name and is_read and (maker := links[name, target]) != caller.member:
                 readers = (acting_identity(f"{each}/@") for each in (maker, *buyers))
-                if not any(access.decide(each, permission, path).allowed for each in readers):
+                if not any(access.decide(reader, permission, path).allowed for reader in readers):
                     yield MissingRight(target, path, permission, False, maker)
 
 
@@ -164,7 +167,7 @@ def _hindered(definition: RuleDefinition, access: Access | None) -> list[Need]:
     if contract is None or access is None:
         return []
     paths = [each for each in contract.granted if not is_granted(contract, access, each)]
-    return [Need("", Permission.WRITE, each) for each in paths]
+    return [Need("", Permission.WRITE, path) for path in paths]
 
 
 async def visible_policy(
@@ -178,7 +181,10 @@ async def visible_policy(
 
 def links_of(twin: Twin) -> Links:
     """Returns a twin's relationships."""
-    return {(each.name, each.target_id): maker_of(each.origin) for each in twin.relationships}
+    return {
+        (relationship.name, relationship.target_id): maker_of(relationship.origin)
+        for relationship in twin.relationships
+    }
 
 
 def access_of(policy: TwinPolicy, now_us: int) -> Access:

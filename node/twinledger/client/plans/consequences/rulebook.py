@@ -45,7 +45,8 @@ class Rulebook:
                     self.models.setdefault(model.id, model)
             case "add_rule":
                 definition = read_definition(operation.add_rule.definition).to_message()
-                name, number = f"{member}/{definition.name}", operation.add_rule.version
+                name = f"{member}/{definition.name}"
+                number = operation.add_rule.version
                 rule = RuleRecord(name, number, number, definition, _NO_ORIGIN, (), False, None)
                 self.rules.setdefault(rule.id, rule)
             case "accept_rule":
@@ -54,23 +55,29 @@ class Rulebook:
                 self._choose(member, operation.disable_rule.rule, None)
 
     def _choose(self, member: str, name: str, version: int | None) -> None:
-        for rule in [it for it in self.rules.values() if it.name == name and not it.disabled]:
+        for rule in [
+            record for record in self.rules.values() if record.name == name and not record.disabled
+        ]:
             others = tuple(each for each in rule.accepted_by if each != member)
             members = (*others, member) if rule.version == version else others
             self.rules[rule.id] = replace(rule, accepted_by=members)
 
     def accepted_in(self, operations: Sequence[Operation]) -> list[RuleRecord]:
         """Returns the versions that some operations accept."""
-        ids = (version_name(it.accept_rule.rule, it.accept_rule.version) for it in operations)
-        return [self.rules[each] for each in ids if each in self.rules]
+        ids = (
+            version_name(operation.accept_rule.rule, operation.accept_rule.version)
+            for operation in operations
+        )
+        return [self.rules[identifier] for identifier in ids if identifier in self.rules]
 
     def accepted_by(self, member: str) -> list[RuleRecord]:
         """Returns the versions that a member has accepted."""
-        return [each for each in self.rules.values() if member in each.accepted_by]
+        return [rule for rule in self.rules.values() if member in rule.accepted_by]
 
     def ancestry(self, *model_ids: str) -> dict[str, Sequence[str]]:
         """Returns what some models and each of their ancestors extend."""
-        parents, wanted = dict[str, Sequence[str]](), [*model_ids]
+        parents = dict[str, Sequence[str]]()
+        wanted = [*model_ids]
         while wanted:
             if (model_id := wanted.pop()) in self.models and model_id not in parents:
                 parents[model_id] = self.models[model_id].extends
@@ -90,19 +97,27 @@ class Rulebook:
 
     def binding(self, twin: Standing) -> dict[str, RuleVersion]:
         """Returns the versions that bind a twin, by id."""
-        own = [it.id for it in self.accepted_by(twin.owner) if self.is_for(it, twin.id, twin.model)]
-        followed = {each.id: each for each in twin.followed}
+        own = [
+            record.id
+            for record in self.accepted_by(twin.owner)
+            if self.is_for(record, twin.id, twin.model)
+        ]
+        followed = {version.id: version for version in twin.followed}
         return {it: followed.get(it) or self.rules[it] for it in with_followed(own, [*followed])}
 
     def moved(self, twin: Standing, *, owner: str = "", model: str = "") -> Standing:
         """Returns a twin after a transfer or a migration, with the rules that go along."""
         after = Standing(twin.id, owner or twin.owner, model or twin.model)
-        accepted, is_sold = self.binding(after), after.owner != twin.owner
+        accepted = self.binding(after)
+        is_sold = after.owner != twin.owner
         kept = [
-            it
-            for name, it in self.binding(twin).items()
+            version
+            for name, version in self.binding(twin).items()
             if goes_along(
-                Terms(it.follows, it.parties), is_sold, it in twin.followed, name in accepted
+                Terms(version.follows, version.parties),
+                is_sold,
+                version in twin.followed,
+                name in accepted,
             )
         ]
         return after._replace(followed=kept)

@@ -39,7 +39,9 @@ class Survey:
     """The reads for one transaction of a member."""
 
     def __init__(self, session: Session, cache: RuleCache, member: str, *, in_stream: bool) -> None:
-        self._session, self._cache, self._member = session, cache, member
+        self._session = session
+        self._cache = cache
+        self._member = member
         self._in_stream = in_stream
         self._before = Excerpt(session.time.now_us, cache.book())
         self._asked: set[str] = set()
@@ -51,11 +53,14 @@ class Survey:
         self, operations: Sequence[Operation], concerned: Iterable[Operation]
     ) -> list[Finding]:
         """Returns the consequences of a transaction, for which the `concerned` operations read."""
-        session, cache, member, before = self._session, self._cache, self._member, self._before
+        session = self._session
+        cache = self._cache
+        member = self._member
+        before = self._before
         self._asked = {each.create_twin.twin_id for each in operations}
-        for each in concerned:
-            kind = each.WhichOneof("kind") or ""
-            await self._read_for(kind, getattr(each, kind), changed_twin(each))
+        for operation in concerned:
+            kind = operation.WhichOneof("kind") or ""
+            await self._read_for(kind, getattr(operation, kind), changed_twin(operation))
         accepted = before.after(operations, member).book.accepted_in(operations)
         for rule in accepted:
             await self._read_twins(await sampled_ids(cache.reads, rule.definition, member))
@@ -73,7 +78,7 @@ class Survey:
                 approvals = await open_approvals.newest(session, operations)
                 findings += await approvals._replace(is_cut=False).voided(session, changed)
         for rule in accepted:  # one that is accepted again is examined as if it were new
-            if rule.id in (each.id for each in before.book.accepted_by(member)):
+            if rule.id in (record.id for record in before.book.accepted_by(member)):
                 before.book.apply(Operation(disable_rule=DisableRule(rule=rule.name)), member)
         findings += await asyncio.to_thread(compare, before, after, member)
         return findings + self._of_labels(operations, after) + self._findings
@@ -83,7 +88,7 @@ class Survey:
             case "accept_rule":
                 request = ListRulesRequest(name=body.rule, version=body.version)
                 versions = (await self._cache.reads.rule_page(request, None)).versions
-                self._before.book.rules |= {each.id: each for each in versions}
+                self._before.book.rules |= {version.id: version for version in versions}
             case "put_fleet_rule" | "delete_fleet_rule":
                 await self._read_fleet(body.model)
             case "relate" | "unrelate":
@@ -101,9 +106,14 @@ class Survey:
 
     def _of_labels(self, operations: Sequence[Operation], after: Excerpt) -> list[Finding]:
         """Returns a warning for each fleet rule with a free label that no twin has."""
-        member, findings = self._member, []
-        used = {it.standing.model for it in after.twins.values() if it.standing.owner == member}
-        for model in sorted({each.put_fleet_rule.model for each in operations} - {"", *used}):
+        member = self._member
+        findings = []
+        used = {
+            twin.standing.model for twin in after.twins.values() if twin.standing.owner == member
+        }
+        for model in sorted(
+            {operation.put_fleet_rule.model for operation in operations} - {"", *used}
+        ):
             if after.fleets and not model.startswith(CHECKED_PREFIX):
                 text = f"No twin of {member} has the free label {some([model])}, so this applies"
                 text += " to none now."
@@ -111,27 +121,34 @@ class Survey:
         return findings
 
     async def _read_fleet(self, model: str) -> None:
-        cache, book, name = self._cache, self._before.book, fleet_name(model)
+        cache = self._cache
+        book = self._before.book
+        name = fleet_name(model)
         scope = RuleDefinition(model=name)
         scope.second.subtypes = model.startswith(CHECKED_PREFIX)
         for twin_id in await sampled_ids(cache.reads, scope, self._member):
             await self._read_governed(twin_id)
-        scopes = [each.definition for each in book.accepted_by(self._member)]
-        await cache.read_models(book, (each.model for each in scopes))
-        covered = [it for it in scopes if it.twin_id or name in book.fleet_names(it.model)]
-        for each in covered[:_RULES_MAX]:
-            await self._read_twins(await sampled_ids(cache.reads, each, self._member))
+        scopes = [record.definition for record in book.accepted_by(self._member)]
+        await cache.read_models(book, (rule_definition.model for rule_definition in scopes))
+        covered = [
+            rule_definition
+            for rule_definition in scopes
+            if rule_definition.twin_id or name in book.fleet_names(rule_definition.model)
+        ]
+        for definition in covered[:_RULES_MAX]:
+            await self._read_twins(await sampled_ids(cache.reads, definition, self._member))
 
     async def _sources(self, twin_id: str, *, wants_all: bool = False) -> list[str]:
         """Returns the first few twins from which a rule may read this one, or act on it."""
-        cache, sources = self._cache, []
+        cache = self._cache
+        sources = []
         if cache.following and self._may_read():
             names = sorted(cache.following)
             most = _READERS_MAX + 1 if wants_all else rule_rights.SAMPLED_TWINS
             with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
                 request = twin_requests.trace(twin_id, Direction.UPSTREAM, 1, names, most + 1)
                 reached = (await cache.reads.trace(request, None)).twins
-                sources = [each.id for each in reached if each.id != twin_id]
+                sources = [twin.id for twin in reached if twin.id != twin_id]
             if not sources:
                 cache.unreached.add(twin_id)
             elif sources[_READERS_MAX:]:
@@ -154,8 +171,8 @@ class Survey:
                     {path: each.latest_us for path, each in series.items()},
                     {path: name for path, it in series.items() for name in it.origin.authors[:1]},
                     rule_rights.links_of(twin),
-                    [each for each in twin.contents if not each.erased],
-                    [each.name for each in twin.private_series],
+                    [content for content in twin.contents if not content.erased],
+                    [private_series.name for private_series in twin.private_series],
                     is_retired=twin.retired,
                     hides_parts=twin.partial,
                     hides_policy=policy.partial,
@@ -177,13 +194,23 @@ class Survey:
     async def _read_surroundings(self, operations: Sequence[Operation]) -> None:
         """Reads the targets, models, fleet rules and identities that decide about the twins."""
         cache, before = self._cache, self._before
-        models = {it.create_twin.model or it.migrate_twin.model for it in operations}
-        for each in (it.register_model for it in operations if it.HasField("register_model")):
-            models.update(read_model(each.model).needs)
+        models = {
+            operation.create_twin.model or operation.migrate_twin.model for operation in operations
+        }
+        for model in (
+            operation.register_model
+            for operation in operations
+            if operation.HasField("register_model")
+        ):
+            models.update(read_model(model.model).needs)
         await cache.read_models(before.book, models)
         after = before.after(operations, self._member)
-        awaited = [rule for each in after.expected for rule in after.book.binding(each).values()]
-        models = {each.definition.model for each in (*awaited, *after.book.accepted_in(operations))}
+        awaited = [
+            rule for standing in after.expected for rule in after.book.binding(standing).values()
+        ]
+        models = {
+            version.definition.model for version in (*awaited, *after.book.accepted_in(operations))
+        }
         names = set[str]()
         for twin in after.twins.values():
             for rule in after.book.binding(twin.standing).values():
@@ -191,30 +218,39 @@ class Survey:
                 for name in read_definition(rule.definition).relationships:
                     names.add(name)
                     await self._read_twins(twin.targets(name)[:_TARGETS_MAX])
-        twins = [each.standing for each in (*before.twins.values(), *after.twins.values())]
-        await cache.read_models(before.book, models | {each.model for each in twins})
-        contents = [it for each in before.book.models.values() for it in each.contents]
-        followed = (it.relationship.target for it in contents if it.name in names)
+        twins = [state.standing for state in (*before.twins.values(), *after.twins.values())]
+        await cache.read_models(before.book, models | {standing.model for standing in twins})
+        contents = [content for each in before.book.models.values() for content in each.contents]
+        followed = (content.relationship.target for content in contents if content.name in names)
         await cache.read_models(before.book, followed)
         if await cache.has(Feature.SECOND_EDITION):
-            for owner in {self._member, *(each.owner for each in twins)}:
+            for owner in {self._member, *(standing.owner for standing in twins)}:
                 rules = await cache.reads.fleet_rules(owner, None)
                 before.fleets[owner] = rule_rights.fleet_of(rules)
         await self._read_signers(operations, after)
 
     async def _read_signers(self, operations: Sequence[Operation], after: Excerpt) -> None:
         """Leaves out a writer that a change of access names: to stop it is the aim."""
-        reads, before, names = self._cache.reads, self._before, set[str]()
-        policies = [it.policy for twin_id, it in after.twins.items() if twin_id in self._governed]
+        reads = self._cache.reads
+        before = self._before
+        names = set[str]()
+        policies = [
+            state.policy for twin_id, state in after.twins.items() if twin_id in self._governed
+        ]
         subjects = {*map(_subject_of, operations)}
         for twin_id, twin in before.twins.items():
             writers = twin.writers.items() if twin_id in self._governed else ()
             twin.writers = {path: it for path, it in writers if f"identity:{it}" not in subjects}
             names.update(twin.writers.values())
-        if parties := [party for it in policies for each in it.sign_offs for party in each.parties]:
+        if parties := [
+            party
+            for policy in policies
+            for sign_off in policy.sign_offs
+            for party in sign_off.parties
+        ]:
             names.update(party.identity for party in parties if party.identity)
             agreed = await reads.consortium(None, allow_uncertified=True)
-            before.members = {it.name for it in agreed.consortium.members}
+            before.members = {member.name for member in agreed.consortium.members}
         for name in sorted(names)[:_TWINS_MAX]:
             with suppress_codes(Code.ACCESS_DENIED, Code.MEMBER_NOT_FOUND):
                 await read_identity(reads, name, before.identities)

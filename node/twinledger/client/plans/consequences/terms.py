@@ -21,7 +21,11 @@ def sale_warning(twin_id: str, new_owner: str, versions: Sequence[str]) -> Findi
 
 def kept_content(twin_id: str, contents: Sequence[Content], buyer: str) -> Iterator[Finding]:
     """Yields a warning if a twin has private values or files that its buyer does not hold."""
-    if kept := [it.path for it in contents if not it.erased and buyer not in it.present_holders]:
+    if kept := [
+        content.path
+        for content in contents
+        if not content.erased and buyer not in content.present_holders
+    ]:
         text = f"Private values and files keep their readers, so {buyer} does not get {some(kept)}"
         text += f" with {twin_id}. To hand those over, share them before the transfer."
         yield Finding("CONTENT_STAYS", text, twin=twin_id)

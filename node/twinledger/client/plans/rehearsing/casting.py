@@ -45,7 +45,9 @@ class Cast:
         known: Mapping[str, TwinSummary],
     ) -> None:
         """`cache` must be fresh. `known` has twins that the caller has just read."""
-        self._session, self._cache, self._resolve = session, cache, resolve
+        self._session = session
+        self._cache = cache
+        self._resolve = resolve
         self._scene, self._known = scene, known
         self._member = scene.member
         self._definitions: dict[str, Definition] = {}
@@ -65,7 +67,9 @@ class Cast:
         """Those of them of which the write changes more."""
         self._steps_left: dict[str, int] = {}
         """How far the relationships of each twin have been followed."""
-        self._read_along = {name for it in cache.rules for name in read_along(self._definition(it))}
+        self._read_along = {
+            name for rule in cache.rules for name in read_along(self._definition(rule))
+        }
 
     async def define(self, operation: Operation) -> None:
         """Notes a model that the write registers, or a rule that it adds or accepts."""
@@ -124,18 +128,23 @@ class Cast:
         """Notes a relationship that the write removes."""
         if source := await self._existing(source_id, is_written=True):
             source.relationships.pop((name, target_id), None)
-            source.targets[name] = [each for each in source.targets[name] if each.id != target_id]
+            source.targets[name] = [
+                stand_in for stand_in in source.targets[name] if stand_in.id != target_id
+            ]
         else:
             self._partial.add(source_id)
 
     async def rebind(self, twin_id: str, *, model: str = "", owner: str = "") -> StandIn | None:
         """Gives a twin its rules after an acceptance, a migration or a transfer."""
-        was_passed_over, is_migration = twin_id in self._seen, bool(model)
-        twin, stored = await self._existing(twin_id, is_written=True), await self._read(twin_id)
+        was_passed_over = twin_id in self._seen
+        is_migration = bool(model)
+        twin = await self._existing(twin_id, is_written=True)
+        stored = await self._read(twin_id)
         old = self._seen[twin_id]
         await self._cache.read_models(self._book, [old.model, model])
         new = self._seen[twin_id] = self._book.moved(old, owner=owner, model=model)
-        model, rules = new.model, await self._rules(new._replace(owner=new.owner or self._member))
+        model = new.model
+        rules = await self._rules(new._replace(owner=new.owner or self._member))
         if not (model or old.owner):
             rules += self._possible(twin_id)
         if twin is None:
@@ -158,7 +167,7 @@ class Cast:
         return await self._stand_in(twin.id, twin.model, await self._rules(twin), steps)
 
     async def _rules(self, twin: Standing) -> list[RuleVersion]:
-        if any(each.definition.second.subtypes for each in self._book.rules.values()):
+        if any(rule.definition.second.subtypes for rule in self._book.rules.values()):
             await self._cache.read_models(self._book, [twin.model])
         # A rule that the write replaces may fire before that.
         return [*(self._book_before.binding(twin) | self._book.binding(twin)).values()]
@@ -179,7 +188,7 @@ class Cast:
         stand_in = await self._stand_in(twin_id, twin.model if twin else "", rules, _STEPS_MAX)
         stand_in.begin(twin)
         stand_in.is_linked = False
-        if twin and any(is_silent(each.definition) for each in stand_in.bindings):
+        if twin and any(is_silent(binding.definition) for binding in stand_in.bindings):
             stand_in.created_us = await self._created_us(twin_id)
         return self._keep(stand_in)
 
@@ -211,14 +220,20 @@ class Cast:
         return twin
 
     async def _bind(self, twin: StandIn, rules: Iterable[RuleVersion], steps: int) -> None:
-        distinct = {each.id: each for each in rules}.values()
+        distinct = {rule.id: rule for rule in rules}.values()
         # The ledger runs a model's rules before the twin's own.
-        ordered = sorted(distinct, key=lambda each: (bool(each.definition.twin_id), each.name))
-        bindings = [Binding(it.id, self._definition(it)) for it in ordered if it.kind != "require"]
+        ordered = sorted(
+            distinct, key=lambda version: (bool(version.definition.twin_id), version.name)
+        )
+        bindings = [
+            Binding(version.id, self._definition(version))
+            for version in ordered
+            if version.kind != "require"
+        ]
         twin.rebind(bindings)
-        for each in bindings if steps else ():
-            for action in (it for it in each.definition.actions if it.kind is ActionKind.CREATE):
-                owner = each.rule_id.partition("/")[0]
+        for binding in bindings if steps else ():
+            for action in (it for it in binding.definition.actions if it.kind is ActionKind.CREATE):
+                owner = binding.rule_id.partition("/")[0]
                 child = await self._new(Standing("", owner, action.name), steps - 1)
                 if child.bindings:
                     child.targets[action.relationship].append(twin)
@@ -231,7 +246,7 @@ class Cast:
 
     def _possible(self, twin_id: str = "") -> list[RuleVersion]:
         rules = [*self._cache.rules, *self._newly_accepted]
-        return [each for each in rules if not twin_id or each.definition.twin_id in ("", twin_id)]
+        return [rule for rule in rules if not twin_id or rule.definition.twin_id in ("", twin_id)]
 
     async def _link(self, twin: StandIn, steps: int) -> None:
         """Gives a twin those that its rules reach, and those whose rules read it."""
@@ -245,7 +260,9 @@ class Cast:
                 if not twin.targets[name]:
                     twin.targets[name].append(await self._hidden(self._possible()))
             twin.note_runs()
-        for target in [each for name in self._set_along(twin) for each in twin.targets[name]]:
+        for target in [
+            stand_in for name in self._set_along(twin) for stand_in in twin.targets[name]
+        ]:
             await self._link_known(target, steps - 1)
         if steps > 1 and self._read_along:  # a source needs a step to reach its targets
             await self._link_sources(twin, steps)
@@ -255,20 +272,25 @@ class Cast:
             await self._link(twin, steps)
 
     def _used(self, twin: StandIn) -> set[str]:
-        return {name for each in twin.bindings for name in each.definition.relationships}
+        return {name for binding in twin.bindings for name in binding.definition.relationships}
 
     def _set_along(self, twin: StandIn) -> list[str]:
         """Returns the relationships whose targets it may change. No rule of the others matters."""
-        actions = (action for each in twin.bindings for action in each.definition.actions)
+        actions = (action for binding in twin.bindings for action in binding.definition.actions)
         return [it.relationship for it in actions if it.kind is ActionKind.SET and it.relationship]
 
     async def _link_targets(
         self, twin: StandIn, relationships: Iterable[tuple[str, str]], steps: int
     ) -> None:
-        used, set_along = self._used(twin), self._set_along(twin)
-        for name, target_id in (each for each in relationships if each[0] in used):
+        used = self._used(twin)
+        set_along = self._set_along(twin)
+        for name, target_id in (
+            relationship for relationship in relationships if relationship[0] in used
+        ):
             count = len(twin.targets[name])
-            if count > _TARGETS_MAX or any(each.id == target_id for each in twin.targets[name]):
+            if count > _TARGETS_MAX or any(
+                stand_in.id == target_id for stand_in in twin.targets[name]
+            ):
                 continue
             if count == _TARGETS_MAX:
                 target = await self._hidden(self._possible())
@@ -290,10 +312,10 @@ class Cast:
             )
             trace = await self._cache.reads.trace(request, None)
             unseen = self._possible() if len(trace.twins) == MAX_TWINS else unseen
-            for each in (it for it in trace.twins if it.id != twin.id and not it.retired):
-                if source := await self._existing(each.id):
+            for traced_twin in (it for it in trace.twins if it.id != twin.id and not it.retired):
+                if source := await self._existing(traced_twin.id):
                     await self._link(source, steps - 1)
-        if unseen and not any(not each.id for each in twin.sources):
+        if unseen and not any(not stand_in.id for stand_in in twin.sources):
             source = await self._hidden(unseen)
             for name in self._read_along:
                 source.targets[name].append(twin)
@@ -307,4 +329,7 @@ class Cast:
 
 
 def _newest(old: Leaves, new: Leaves) -> Leaves:
-    return {**old, **{key: it for key, it in new.items() if it.time_us >= old.get(key, it).time_us}}
+    return {
+        **old,
+        **{key: leaf for key, leaf in new.items() if leaf.time_us >= old.get(key, leaf).time_us},
+    }

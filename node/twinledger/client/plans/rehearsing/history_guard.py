@@ -79,14 +79,21 @@ class HistoryGuard:
     ) -> dict[str, LedgerError]:
         """Returns the error of each twin for whose samples `check` would raise."""
         harm = await self._harm(transactions, old_before_us, seconds)
-        return {it: error for each in harm if (error := tally.refusal([each])) for it in each.twins}
+        return {
+            twin_id: error
+            for firings in harm
+            if (error := tally.refusal([firings]))
+            for twin_id in firings.twins
+        }
 
     async def firings(
         self, transactions: Iterable[Sequence[Operation]], known: Mapping[str, TwinSummary]
     ) -> "tuple[rule_records.RuleFirings, ...]":
         """Returns what each rule would do. Without rules, no transaction is built."""
         await self._cache.refresh(0.0)
-        if not self._cache.has_unlisted and all(it.kind == "require" for it in self._cache.rules):
+        if not self._cache.has_unlisted and all(
+            rule.kind == "require" for rule in self._cache.rules
+        ):
             return ()
         rehearsal = await self._begin(self._session.time.now_us - OLD_US, known)
         return await _through(rehearsal, transactions)
@@ -100,19 +107,23 @@ class HistoryGuard:
     def actions(self, rule_id: str) -> tuple[str, ...]:
         """Returns what a rule does when it fires; nothing if it was not among those read last."""
         rules = (
-            well_formed.read_definition(it.definition)
-            for it in self._cache.rules
-            if it.id == rule_id
+            well_formed.read_definition(rule.definition)
+            for rule in self._cache.rules
+            if rule.id == rule_id
         )
-        return tuple(action for each in rules for action in tally.actions_of(each))
+        return tuple(action for rule in rules for action in tally.actions_of(rule))
 
     async def may_command(self, age_seconds: float) -> bool:
         """Returns whether any rule may command a machine, by rules read at most so long ago."""
         await self._cache.refresh(age_seconds)
         rules = self._cache.rules
         if self._commanding[0] is not rules:
-            definitions = [well_formed.read_definition(each.definition) for each in rules]
-            paths = {path for each in definitions for path in (*each.paths, *each.watched_paths)}
+            definitions = [well_formed.read_definition(rule.definition) for rule in rules]
+            paths = {
+                path
+                for definition in definitions
+                for path in (*definition.paths, *definition.watched_paths)
+            }
             related = (
                 expressions.related_path(each)[1]
                 for each in paths
@@ -133,8 +144,8 @@ class HistoryGuard:
         operations = chain.from_iterable(transactions)
         old = {
             stand_in.SERIES + name
-            for each in operations
-            for name in old_series(each, old_before_us)
+            for operation in operations
+            for name in old_series(operation, old_before_us)
         }
         if not old or current_consent().allow_commands:
             return ()
@@ -180,7 +191,7 @@ def stop(firings: "Sequence[rule_records.RuleFirings]", *, dry_run: bool) -> Non
 
 def has_acceptance(transaction: Iterable[Operation]) -> bool:
     """Returns whether a transaction accepts a rule."""
-    return any(each.HasField("accept_rule") for each in transaction)
+    return any(operation.HasField("accept_rule") for operation in transaction)
 
 
 def old_series(operation: Operation, old_before_us: int) -> list[str]:
@@ -188,7 +199,11 @@ def old_series(operation: Operation, old_before_us: int) -> list[str]:
     kind = operation.WhichOneof("kind")
     if kind == "record":
         batches = operation.record.batches
-        return [it.series for it in batches if it.times_us and it.times_us[0] < old_before_us]
+        return [
+            batch.series
+            for batch in batches
+            if batch.times_us and batch.times_us[0] < old_before_us
+        ]
     return [operation.correct_samples.series] if kind == "correct_samples" else []
 
 

@@ -43,23 +43,28 @@ class Rehearsal:
     """One write of one member."""
 
     def __init__(self, session: Session, reads: Reads, cast: Cast, scene: Scene) -> None:
-        self._session, self._reads, self._cast, self._scene = session, reads, cast, scene
+        self._session = session
+        self._reads = reads
+        self._cast = cast
+        self._scene = scene
         self._unfinished: dict[str, StandIn] = {}
 
     async def take(self, operations: Sequence[Operation]) -> None:
         """Takes the next transaction."""
-        by_twin, links = defaultdict[str, list[Operation]](list), []
-        for each in operations:
-            if (kind := each.WhichOneof("kind")) in _KINDS:
-                by_twin[getattr(each, kind).twin_id].append(each)
+        by_twin = defaultdict[str, list[Operation]](list)
+        links = []
+        for operation in operations:
+            if (kind := operation.WhichOneof("kind")) in _KINDS:
+                by_twin[getattr(operation, kind).twin_id].append(operation)
             elif kind in ("relate", "unrelate"):
                 note = self._cast.relate if kind == "relate" else self._cast.unrelate
-                links.append((note, getattr(each, kind)))
+                links.append((note, getattr(operation, kind)))
             else:
-                await self._cast.define(each)
+                await self._cast.define(operation)
         for twin_id, own in by_twin.items():
             models = (each.migrate_twin.model or each.create_twin.model for each in reversed(own))
-            model, is_new = next(filter(None, models), None), own[0].HasField("create_twin")
+            model = next(filter(None, models), None)
+            is_new = own[0].HasField("create_twin")
             await self._cast.written(twin_id, model, is_new=is_new)
         for sale in (each.transfer_twin for each in operations if each.HasField("transfer_twin")):
             await self._cast.rebind(sale.twin_id, owner=sale.new_owner)
@@ -70,21 +75,22 @@ class Rehearsal:
                 await self._write(twin, own)
                 self._unfinished[twin.id] = twin
             else:
-                for each in own:
-                    is_partial = each.HasField("correct_samples") or bool(_changes(each))
-                    self._cast.pass_over(twin_id, _last_samples(each), is_partial=is_partial)
+                for operation in own:
+                    is_partial = operation.HasField("correct_samples") or bool(_changes(operation))
+                    self._cast.pass_over(twin_id, _last_samples(operation), is_partial=is_partial)
 
     def firings(self) -> tuple[RuleFirings, ...]:
         """Returns what each rule would do if the write ended here."""
-        twins, self._unfinished = [*self._unfinished.values()], {}
+        twins = [*self._unfinished.values()]
+        self._unfinished = {}
         for twin in twins:
             self._scene.written = twin.id
             twin.finish()
         pass_deadlines(self._scene)
         for twin in twins:
             targets = (each for listed in twin.targets.values() for each in listed)
-            for each in (twin, *twin.sources, *targets):
-                each.excuse()
+            for stand_in in (twin, *twin.sources, *targets):
+                stand_in.excuse()
         return tally.by_rule(self._scene.fired.values())
 
     async def _write(self, twin: StandIn, operations: Sequence[Operation]) -> None:
@@ -94,15 +100,16 @@ class Rehearsal:
         def latest(key: str) -> Leaf:
             return leaves.get(key) or twin.leaves.get(key, _NO_SAMPLE)
 
-        for each in operations:
-            if each.HasField("migrate_twin"):  # its new rules meet what the write has left
-                leaves = {**twin.migrated(each.migrate_twin.properties), **leaves}
-            for change in _changes(each):
-                key, value = path_of(change), MISSING if change.delete else HIDDEN
+        for operation in operations:
+            if operation.HasField("migrate_twin"):  # its new rules meet what the write has left
+                leaves = {**twin.migrated(operation.migrate_twin.properties), **leaves}
+            for change in _changes(operation):
+                key = path_of(change)
+                value = MISSING if change.delete else HIDDEN
                 if change.HasField("set"):
                     (value,) = _stored(model, key, [from_message(change.set)], latest(key))
                 leaves[key] = Leaf(value, self._scene.now_us)
-            for batch in each.record.batches:
+            for batch in operation.record.batches:
                 key, times_us = SERIES + batch.series, batch.times_us[:]
                 values = batch.doubles[:] or batch.ints[:] or [*map(from_message, batch.values)]
                 if times_us and len(values) == len(times_us):  # else the ledger refuses it
@@ -111,9 +118,9 @@ class Rehearsal:
                     details.append(Detail(0, kind, twin.id, key, times_us, values))
                     if times_us[-1] >= latest(key).time_us:
                         leaves[key] = Leaf(values[-1], times_us[-1])
-            if each.HasField("correct_samples"):
-                key = SERIES + each.correct_samples.series
-                detail, new = await self._correct(each.correct_samples, model, latest(key))
+            if operation.HasField("correct_samples"):
+                key = SERIES + operation.correct_samples.series
+                detail, new = await self._correct(operation.correct_samples, model, latest(key))
                 details.append(detail)
                 leaves |= {key: new} if new else {}
         turns.take(twin, leaves, details)
@@ -122,9 +129,14 @@ class Rehearsal:
         self, correction: CorrectSamples, model: ResolvedModel | None, latest: Leaf
     ) -> tuple[Detail, Leaf | None]:
         """Returns the detail of a correction, and its series' new latest sample, if it has one."""
-        key, twin_id, new = SERIES + correction.series, correction.twin_id, None
-        times_us, values = list[int](), list[Any]()
-        for change in sorted(sample_changes(correction), key=lambda each: each.time_us):
+        key = SERIES + correction.series
+        twin_id = correction.twin_id
+        new = None
+        times_us = list[int]()
+        values = list[Any]()
+        for change in sorted(
+            sample_changes(correction), key=lambda sample_change: sample_change.time_us
+        ):
             is_latest = Leaf(change.old, change.time_us) == latest
             if not change.withdrawn:
                 times_us.append(change.time_us)
@@ -144,7 +156,8 @@ class Rehearsal:
                 samples = [*await read_samples(self._session, self._reads, *query)]
                 for change in sample_changes(correction):
                     if (sample := (change.time_us, change.old)) in samples:
-                        index, new = samples.index(sample), (change.time_us, change.new)
+                        index = samples.index(sample)
+                        new = (change.time_us, change.new)
                         samples[index : index + 1] = [] if change.withdrawn else [new]
                 if samples:
                     time_us, value = max(reversed(samples), key=lambda it: it[0])
@@ -157,15 +170,15 @@ class Rehearsal:
 
 def _changes(operation: Operation) -> list[PropertyChange]:
     carriers = operation.create_twin, operation.update_twin, operation.migrate_twin
-    return [it for each in carriers for it in each.changes]
+    return [change for carrier in carriers for change in carrier.changes]
 
 
 def _last_samples(operation: Operation) -> dict[str, Leaf]:
     return {
-        SERIES + it.series: Leaf(value, time_us)
-        for it in operation.record.batches
-        for time_us in it.times_us[-1:]
-        for value in it.doubles[-1:] or it.ints[-1:] or map(from_message, it.values[-1:])
+        SERIES + batch.series: Leaf(value, time_us)
+        for batch in operation.record.batches
+        for time_us in batch.times_us[-1:]
+        for value in batch.doubles[-1:] or batch.ints[-1:] or map(from_message, batch.values[-1:])
     }
 
 
@@ -174,11 +187,11 @@ def _stored(model: ResolvedModel | None, key: str, values: list[Any], previous: 
     top, _, path = key.partition("/")
     if model is None:
         is_double = type(previous.value) is float
-        return [float(it) if is_double and type(it) is int else it for it in values]
+        return [float(value) if is_double and type(value) is int else value for value in values]
     with suppress(LedgerError):  # the ledger rejects them
         slot = Slot.SERIES if key.startswith(SERIES) else Slot(top)
         if kind := model.type_of(slot, path):
             with suppress(LedgerError):  # most values fit as they are, which is faster to see
                 return [*map(kind.conform, values)]
-        return [model.fit(slot, path, each) for each in values]
+        return [model.fit(slot, path, value) for value in values]
     return values

@@ -193,13 +193,16 @@ class StandIn:
 
     def rebind(self, bindings: Sequence[Binding]) -> None:
         """Sets its rules, as a migration does. A rule that stays keeps its memory."""
-        known = {each.rule_id: each for each in self.bindings}
-        self.bindings = [known.get(each.rule_id, each) for each in bindings]
-        self._tests_presence = any(_tests_presence(it.definition.expression) for it in bindings)
+        known = {binding.rule_id: binding for binding in self.bindings}
+        self.bindings = [known.get(binding.rule_id, binding) for binding in bindings]
+        self._tests_presence = any(
+            _tests_presence(binding.definition.expression) for binding in bindings
+        )
 
     def begin(self, twin: Twin | None) -> None:
         """Takes the values of an existing twin; None for one that is hidden."""
-        self.exists, self.is_hidden = True, twin is None
+        self.exists = True
+        self.is_hidden = twin is None
         self.is_partial = twin is None or twin.partial
         self.created_us = 0
         if twin is not None:
@@ -209,22 +212,27 @@ class StandIn:
                 series.pop(SERIES + private.name, None)
             self.leaves = self._stored = leaves | series
             self._written_us = {SERIES + it.name: it.origin.block_time_us for it in twin.series}
-            self.relationships = {(it.name, it.target_id): None for it in twin.relationships}
+            self.relationships = {
+                (relationship.name, relationship.target_id): None
+                for relationship in twin.relationships
+            }
 
     def note_runs(self) -> None:
         """Notes the runs that fire without the write. Its targets must have their values."""
         now_us = self.scene.now_us
-        for each in self.whens():
-            second = each.definition.second
-            if self._known_us(each) < self.scene.old_before_us:  # the write has begun it
+        for binding in self.whens():
+            second = binding.definition.second
+            if self._known_us(binding) < self.scene.old_before_us:  # the write has begun it
                 continue
-            if second and second.is_timed and self.exists and self.holds(each, self.leaves):
-                each.watch.run = Run(now_us, now_us, now_us)
+            if second and second.is_timed and self.exists and self.holds(binding, self.leaves):
+                binding.watch.run = Run(now_us, now_us, now_us)
 
     def meet_new_rules(self) -> None:
         """Triggers the rules that an acceptance or a transfer finds due because of old samples."""
         self.scene.written, old = self.id, self._old_leaves()
-        self.follow({**self._stored, **{k: it for k, it in self.leaves.items() if k not in old}})
+        self.follow(
+            {**self._stored, **{k: leaf for k, leaf in self.leaves.items() if k not in old}}
+        )
 
     def migrated(self, listed: Sequence[str]) -> Leaves:
         """Returns what the rules after a migration must look at anew.
@@ -240,15 +248,17 @@ class StandIn:
     def _old_leaves(self) -> dict[str, Leaf]:
         """Returns copies of what the write's old samples have set, which count as changes."""
         written = ((key, self.leaves[key]) for key in changed(self._stored, self.leaves))
-        return {key: Leaf(*it) for key, it in written if it.time_us < self.scene.old_before_us}
+        return {
+            key: Leaf(*leaf) for key, leaf in written if leaf.time_us < self.scene.old_before_us
+        }
 
     def change(self, changes: Leaves) -> Leaves:
         """Sets values and derives others from them. Returns the values before."""
         before = self.leaves
         self.leaves = {**before, **changes}
-        for each in self.bindings:
-            if each.definition.kind is RuleKind.DERIVE:
-                self._derive(each, before)
+        for binding in self.bindings:
+            if binding.definition.kind is RuleKind.DERIVE:
+                self._derive(binding, before)
         return before
 
     def follow(self, before: Leaves, *, is_effect: bool = True) -> None:
@@ -257,23 +267,29 @@ class StandIn:
         After a write that is no effect, its own have had their turn, unless they wait for silence.
         """
         times_us = [self.leaves[key].time_us for key in changed(before, self.leaves)]
-        for each in self.whens() if times_us else ():
-            cause_us = min(self.changed_us(each.definition.expression.paths, before), default=None)
-            if cause_us is not None and (is_effect or is_silent(each.definition)):
-                self._trigger(each, cause_us)
+        for binding in self.whens() if times_us else ():
+            cause_us = min(
+                self.changed_us(binding.definition.expression.paths, before), default=None
+            )
+            if cause_us is not None and (is_effect or is_silent(binding.definition)):
+                self._trigger(binding, cause_us)
             if cause_us is not None:
-                self._note_deadline(Deadline(self, each, cause_us, self.scene.written), before)
+                self._note_deadline(Deadline(self, binding, cause_us, self.scene.written), before)
         for source in self.sources if times_us else ():
-            for each in source.whens():
-                paths = (it for it in each.definition.expression.paths if it.startswith(RELATED))
-                if causes_us := self.changed_us([related_path(it)[1] for it in paths], before):
-                    source._trigger(each, min(causes_us))  # noqa: SLF001 - its own class
-                    deadline = Deadline(source, each, min(causes_us), self.scene.written)
+            for binding in source.whens():
+                paths = (
+                    path for path in binding.definition.expression.paths if path.startswith(RELATED)
+                )
+                if causes_us := self.changed_us([related_path(path)[1] for path in paths], before):
+                    source._trigger(binding, min(causes_us))  # noqa: SLF001 - its own class
+                    deadline = Deadline(source, binding, min(causes_us), self.scene.written)
                     self._note_deadline(deadline, before)
 
     def _note_deadline(self, deadline: Deadline, before: Leaves) -> None:
         """Notes it if an old change of this twin sets it, renews it, or brings it forward."""
-        twin, binding, scene = deadline.twin, deadline.binding, self.scene
+        twin = deadline.twin
+        binding = deadline.binding
+        scene = self.scene
         rule = binding.definition
         if deadline.cause_us < scene.old_before_us and rule.second and rule.expression.reads_now:
             after, self.leaves = self.leaves, before
@@ -284,7 +300,8 @@ class StandIn:
 
     def wait_us(self, binding: Binding) -> int | None:
         """Returns about how soon time alone may make a condition true; None if it never does."""
-        condition, read = binding.definition.expression, self._resting(self.leaves)
+        condition = binding.definition.expression
+        read = self._resting(self.leaves)
         truths = ((each, self._value(condition, read, each)) for each in _WAITS_US)
         return next((each for each, truth in truths if truth is True or truth is HIDDEN), None)
 
@@ -301,15 +318,17 @@ class StandIn:
         self, binding: Binding, firing: Firing, values: list[object] | None
     ) -> list[Effect]:
         """Does the same, given the result of `values`."""
-        rule, effects = binding.definition, list[Effect]()
+        rule = binding.definition
+        effects = list[Effect]()
         if values is None:
             return []
-        left, cause_us = iter(values), self.scene.cause_us(firing)
+        left = iter(values)
+        cause_us = self.scene.cause_us(firing)
         for action in rule.actions:
             leaves = {path: Leaf(next(left), cause_us, rule) for path, _ in action.assignments}
             if action.kind is ActionKind.SET:
                 leaves = {
-                    path: it for path, it in leaves.items() if old_data.sets(firing.age, path)
+                    path: leaf for path, leaf in leaves.items() if old_data.sets(firing.age, path)
                 }
             if action.value is not None:
                 next(left)
@@ -320,13 +339,14 @@ class StandIn:
                 targets = self.targets[action.relationship] if action.relationship else [self]
                 if len(targets) != 1 and not (action.each or self.is_partial or not self.is_linked):
                     return []
-            effects += [(each, leaves) for each in targets if leaves]
+            effects += [(target, leaves) for target in targets if leaves]
         self.count(binding, firing, values)
         return effects
 
     def count(self, binding: Binding, firing: Firing, values: list[object]) -> None:
         """Counts a firing whose actions compute these values."""
-        scene, is_known = self.scene, firing.is_certain and not self.is_hidden
+        scene = self.scene
+        is_known = firing.is_certain and not self.is_hidden
         is_old = scene.cause_us(firing) < scene.old_before_us
         if old_data.debt_of(firing.age, binding.definition) != old_data.NO_DEBT:
             binding.left_out += is_known
@@ -339,21 +359,23 @@ class StandIn:
 
     def finish(self) -> None:
         """Fires the runs that are left open. It may be called again after more writes."""
-        for each in self.whens():
-            late, run, read = each.watch.late, each.watch.run, self._resting(self.leaves)
+        for binding in self.whens():
+            late = binding.watch.late
+            run = binding.watch.run
+            read = self._resting(self.leaves)
             if late is not None and not late.acted_us:
                 late.acted_us = self.scene.now_us
-                second = each.definition.second
+                second = binding.definition.second
                 due_us = late.since_us + (second.duration_us if second else 0)
-                age = self.scene.age(each.definition, due_us, is_late=True)
+                age = self.scene.age(binding.definition, due_us, is_late=True)
                 firing = Firing(late.until_us, is_late=True, is_certain=False, age=age)
-                apply(self.act(each, firing, read))
+                apply(self.act(binding, firing, read))
             if run is not None and not run.acted_us:
                 run.acted_us = self.scene.now_us
-                age = self.scene.age(each.definition, self._newest_us(each))
-                apply(self.act(each, Firing(self._known_us(each), age=age), read))
-            if (heard_us := self._rearming_us(each)) is not None:
-                apply(self.act(each, Firing(heard_us, is_late=True, is_certain=False), read))
+                age = self.scene.age(binding.definition, self._newest_us(binding))
+                apply(self.act(binding, Firing(self._known_us(binding), age=age), read))
+            if (heard_us := self._rearming_us(binding)) is not None:
+                apply(self.act(binding, Firing(heard_us, is_late=True, is_certain=False), read))
 
     def _rearming_us(self, binding: Binding) -> int | None:
         """Returns the time of samples that end a reported silence, but are older than its duration.
@@ -374,27 +396,31 @@ class StandIn:
 
     def excuse(self) -> None:
         """Takes back an old firing if the recent samples alone would do just the same."""
-        for each in self.bindings:
-            if each.run_values is not None and self._known_us(each) >= self.scene.old_before_us:
-                rule = each.definition
+        for binding in self.bindings:
+            if (
+                binding.run_values is not None
+                and self._known_us(binding) >= self.scene.old_before_us
+            ):
+                rule = binding.definition
                 if rule.kind is RuleKind.DERIVE or (
-                    self.holds(each, self.leaves)
-                    and self.values(rule, self._resting(self.leaves)) == each.run_values
+                    self.holds(binding, self.leaves)
+                    and self.values(rule, self._resting(self.leaves)) == binding.run_values
                 ):
-                    each.old_causes.pop()
-                    each.run_values = None
+                    binding.old_causes.pop()
+                    binding.run_values = None
 
     def whens(self) -> Iterator[Binding]:
         """Yields its `when` rules."""
-        return (each for each in self.bindings if each.definition.kind is RuleKind.WHEN)
+        return (binding for binding in self.bindings if binding.definition.kind is RuleKind.WHEN)
 
     def reader(self, leaves: Leaves) -> Read:
         """Returns a reader of these values. One that is hidden fails what depends on it."""
 
         def read(path: str) -> object:
-            key, is_unknown = None, self.is_partial or not self.is_linked
+            key = None
+            is_unknown = self.is_partial or not self.is_linked
             if not path.startswith(RELATED):
-                key = next((each for each in leaf_keys(path) if each in leaves), None)
+                key = next((leaf_key for leaf_key in leaf_keys(path) if leaf_key in leaves), None)
                 is_unknown = self.is_partial if key is None else leaves[key].value is HIDDEN
             elif len(targets := self.targets[related_path(path)[0]]) == 1:
                 return targets[0].reader(targets[0].leaves)(related_path(path)[1])
@@ -439,11 +465,12 @@ class StandIn:
             if len(targets := self.targets[name]) != 1:
                 return None
             return targets[0]._reading(None, {}, targets[0].leaves, rest)  # noqa: SLF001 - its class
-        key = next((each for each in leaf_keys(path) if each in leaves), None)
+        key = next((leaf_key for leaf_key in leaf_keys(path) if leaf_key in leaves), None)
         if key is None:
             return None
-        leaf, derives = leaves[key], (it.definition for it in reversed(self.bindings))
-        writer = next((it for it in derives if it.path == key), leaf.writer)
+        leaf = leaves[key]
+        derives = (binding.definition for binding in reversed(self.bindings))
+        writer = next((definition for definition in derives if definition.path == key), leaf.writer)
         heard_us = 0 if leaf is self._stored.get(key) else now_us
         # A rule of the first edition needs grants for the writer's inputs.
         if writer is not None and (rule is None or rule.second is None or self.is_partial):
@@ -470,8 +497,8 @@ class StandIn:
 
     def values(self, rule: Definition, read: Read) -> list[object] | None:
         """Returns what the actions of a `when` compute, in order; None if one of them fails."""
-        values = [self._value(node, read) for each in rule.actions for node in each.expressions]
-        return None if any(each is MISSING for each in values) else values
+        values = [self._value(node, read) for action in rule.actions for node in action.expressions]
+        return None if any(value is MISSING for value in values) else values
 
     def _known_us(self, binding: Binding) -> int:
         """Returns how recent a rule's expression is: as the oldest new value that it reads."""
@@ -489,7 +516,7 @@ class StandIn:
         for key, leaf in self.leaves.items():
             if leaf is not self._stored.get(key) and is_read(key, own):
                 yield max(leaf.time_us, self._confirmed_us.get(key, NO_TIME))
-        for name, rest in (related_path(each) for each in paths if each.startswith(RELATED)):
+        for name, rest in (related_path(path) for path in paths if path.startswith(RELATED)):
             for target in self.targets[name]:
                 yield from target._times_us([rest])  # noqa: SLF001 - its own class
 
@@ -505,7 +532,9 @@ class StandIn:
         self._confirmed_us[rule.path] = self._known_us(binding)
 
     def _trigger(self, binding: Binding, cause_us: int) -> None:
-        second, watch, scene = binding.definition.second, binding.watch, self.scene
+        second = binding.definition.second
+        watch = binding.watch
+        scene = self.scene
         if second is None or not second.is_timed:
             return
         read = self._resting(self.leaves)
@@ -526,18 +555,19 @@ def apply(effects: Iterable[Effect]) -> None:
     for twin, leaves in effects:
         if not twin.exists:  # it stands for each twin that a rule creates
             twin.leaves = {}
-            for each in twin.bindings:
-                each.watch = Watch()
+            for binding in twin.bindings:
+                binding.watch = Watch()
         twin.follow(twin.change(leaves))
 
 
 def pass_deadlines(scene: Scene) -> None:
     """Fires the rules whose deadlines old samples have set, and those that follow from them."""
     for _ in range(_CHAIN_MAX):
-        deadlines, scene.deadlines = scene.deadlines, {}
-        for each in deadlines.values():
-            scene.written = each.written
-            each.twin.pass_deadline(each.binding, each.cause_us)
+        deadlines = scene.deadlines
+        scene.deadlines = {}
+        for deadline in deadlines.values():
+            scene.written = deadline.written
+            deadline.twin.pass_deadline(deadline.binding, deadline.cause_us)
 
 
 def changed(before: Leaves, after: Leaves) -> list[str]:
@@ -557,10 +587,12 @@ def is_silent(rule: Definition) -> bool:
 
 def _commands(rule: Definition, age: Age) -> bool:
     """Returns whether a firing of an age still sends a command or sets a desired value."""
-    commanding = (each for each in rule.actions if old_data.commands(each))
+    commanding = (action for action in rule.actions if old_data.commands(action))
     return any(
-        old_data.acts(age, each) if each.kind is ActionKind.SEND else old_data.sets(age, "desired/")
-        for each in commanding
+        old_data.acts(age, action)
+        if action.kind is ActionKind.SEND
+        else old_data.sets(age, "desired/")
+        for action in commanding
     )
 
 

@@ -41,22 +41,26 @@ def actions_of(rule: Definition) -> Iterator[str]:
 def by_rule(bindings: Iterable[Binding]) -> tuple[RuleFirings, ...]:
     """Returns the totals of some twins' rules, in the order of the rules' names."""
     grouped: dict[str, list[Binding]] = {}
-    for each in bindings:
-        if each.count or each.old_causes:
-            grouped.setdefault(each.rule_id, []).append(each)
+    for binding in bindings:
+        if binding.count or binding.old_causes:
+            grouped.setdefault(binding.rule_id, []).append(binding)
     totals = []
     for rule_id, group in sorted(grouped.items()):
-        rule, count = group[0].definition, sum(each.count for each in group)
-        causes = [it for each in group for it in each.old_causes] if is_commanding(rule) else []
+        rule = group[0].definition
+        count = sum(each.count for each in group)
+        causes = (
+            [cause for each in group for cause in each.old_causes] if is_commanding(rule) else []
+        )
         twins = tuple(dict.fromkeys(causes))
-        actions, left_out = tuple(actions_of(rule)), sum(each.left_out for each in group)
+        actions = tuple(actions_of(rule))
+        left_out = sum(each.left_out for each in group)
         totals.append(RuleFirings(rule_id, count, actions, len(causes), twins, left_out))
     return tuple(totals)
 
 
 def refusal(firings: Sequence[RuleFirings]) -> LedgerError | None:
     """Returns the error for a write whose old samples would command a machine, if they would."""
-    harmful = [each for each in firings if each.old_commands]
+    harmful = [rule_firings for rule_firings in firings if rule_firings.old_commands]
     sentences = [
         f"the rule {it.rule} {'would' if it.count >= it.old_commands else 'may'} fire"
         f" {plural(it.old_commands, 'time')} for {some(it.twins)}, and it {listing(it.actions)}"

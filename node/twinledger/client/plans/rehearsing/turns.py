@@ -38,12 +38,12 @@ def take(twin: StandIn, changes: Leaves, details: Sequence[Detail]) -> None:
     for detail in (each for each in details if each.times_us):
         twin.heard_us[detail.name] = max(twin.heard_us.get(detail.name, 0), detail.times_us[-1])
     written = {*changed(before, twin.leaves), *(each.name for each in details)}
-    for each in twin.whens():
-        paths = own_paths(each.definition.expression.paths)
+    for binding in twin.whens():
+        paths = own_paths(binding.definition.expression.paths)
         is_due = not twin.exists or any(is_read(key, paths) for key in written)
-        if (is_due or each.watch.debt != NO_DEBT) and not is_silent(each.definition):
+        if (is_due or binding.watch.debt != NO_DEBT) and not is_silent(binding.definition):
             with suppress_codes(Code.RULE_TOO_COSTLY):  # the ledger fires nothing then
-                effects += _Turn(twin, each, before, details).take()
+                effects += _Turn(twin, binding, before, details).take()
     twin.exists = True
     twin.follow(before, is_effect=False)
     apply(effects)
@@ -68,7 +68,7 @@ class _Turn:
         for firing, values in self.planned:
             self.effects += twin.act_with(self.binding, firing, values)
         if error is not None and error.reason == UNREADABLE:
-            times_us = [each.times_us[0] for each in self.details if each.times_us]
+            times_us = [detail.times_us[0] for detail in self.details if detail.times_us]
             newest_us = max([*self._changed_us(), *times_us])
             age = twin.scene.age(self.binding.definition, newest_us)
             firing = Firing(min(times_us or self._changed_us()), is_certain=False, age=age)
@@ -81,8 +81,11 @@ class _Turn:
         return self.twin.changed_us(paths, self.before) or [self.twin.scene.now_us]
 
     def _take_first(self) -> EvaluationError | None:
-        twin, rule, watch = self.twin, self.binding.definition, self.binding.watch
-        read, times_us = twin.reader(twin.leaves), self._changed_us()
+        twin = self.twin
+        rule = self.binding.definition
+        watch = self.binding.watch
+        read = twin.reader(twin.leaves)
+        times_us = self._changed_us()
         try:
             truth = is_true(rule.expression, read, twin.scene.now_us, twin.scene.budget)
         except EvaluationError as error:
@@ -92,7 +95,8 @@ class _Turn:
         if begins and dead_time_is_over(rule.dead_time_us, watch.fired_us, max(times_us)):
             watch.fired_us, age = max(times_us), twin.age(self.binding, self.before)
         elif truth and watch.debt != NO_DEBT and (reading := self.support(False, False)):
-            age, times_us = reading.payment(watch.debt, rule), [reading.time_us]
+            age = reading.payment(watch.debt, rule)
+            times_us = [reading.time_us]
         elif not truth and not rule.dead_time_us:
             watch.debt = NO_DEBT
         if age is not None:
@@ -101,10 +105,13 @@ class _Turn:
         return None
 
     def _take_second(self, second: Edition2Clauses) -> EvaluationError | None:
-        twin, scene, batches = self.twin, self.twin.scene, defaultdict[str, list[Detail]](list)
-        for each in self.details:
-            batches[each.name].append(each)
-        arrivals, absent = dict[str, Arrivals](), Leaf(MISSING, NO_TIME)
+        twin = self.twin
+        scene = self.twin.scene
+        batches = defaultdict[str, list[Detail]](list)
+        for detail in self.details:
+            batches[detail.name].append(detail)
+        arrivals = dict[str, Arrivals]()
+        absent = Leaf(MISSING, NO_TIME)
         for key, listed in batches.items():
             earlier = self.before.get(key, absent)
             arrivals[key] = Arrivals(listed, earlier.time_us, twin.leaves.get(key, absent).time_us)

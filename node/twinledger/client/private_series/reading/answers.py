@@ -30,7 +30,7 @@ def warn_of_gaps(twin_id: str, series: str, gaps: Sequence[Gap], *, may_raise: b
 
 
 def _within(gaps: Iterable[Gap], from_us: int, to_us: int) -> tuple[Gap, ...]:
-    return tuple([each for each in gaps if each.from_us < to_us and from_us < each.to_us])
+    return tuple([gap for gap in gaps if gap.from_us < to_us and from_us < gap.to_us])
 
 
 def _whole_hours(times_us: range) -> tuple[int, int]:
@@ -39,7 +39,7 @@ def _whole_hours(times_us: range) -> tuple[int, int]:
 
 def _sum(public: Totals, parts: Iterable[Totals], gaps: tuple[Gap, ...]) -> Totals:
     whole = public
-    if filled := [each for each in parts if each.count or each.corrections]:
+    if filled := [totals for totals in parts if totals.count or totals.corrections]:
         whole = combined([public, *filled, Totals(public.from_us, public.to_us)])
     return replace(whole, first_version=public.first_version, gaps=gaps)
 
@@ -48,16 +48,17 @@ class PrivatePart:
     """One read. Each method raises SERIES_IS_PRIVATE or SERIES_ERASED if it can read nothing."""
 
     def __init__(self, pages: SeriesPages, *, must_be_whole: bool) -> None:
-        self._pages, self._names = pages, (pages.twin_id, pages.record.name)
+        self._pages = pages
+        self._names = (pages.twin_id, pages.record.name)
         self._subject = f"{pages.record.name} of {pages.twin_id}"
         self._must_be_whole = must_be_whole
 
     async def add_samples(self, samples: Samples, times_us: range) -> None:
         """Appends the private samples of a range to its public ones."""
         async for page in self._pages.read(*_whole_hours(times_us), "samples"):
-            wanted = [each for each in page.samples if each.time_us in times_us]
-            samples.times_us += [each.time_us for each in wanted]
-            samples.values += [each.value for each in wanted]
+            wanted = [sample for sample in page.samples if sample.time_us in times_us]
+            samples.times_us += [sample.time_us for sample in wanted]
+            samples.values += [sample.value for sample in wanted]
         samples.gaps = self._gaps_of_list(times_us, has_public=bool(samples))
 
     async def corrections(self, public: list[Correction], times_us: range) -> list[Correction]:
@@ -65,12 +66,16 @@ class PrivatePart:
         every = [*public]
         async for page in self._pages.read(*_whole_hours(times_us), "totals"):
             every += [
-                replace(each, changes=changes)
-                for each in page.corrections
-                if (changes := tuple([it for it in each.changes if it.time_us in times_us]))
+                replace(correction, changes=changes)
+                for correction in page.corrections
+                if (
+                    changes := tuple(
+                        [change for change in correction.changes if change.time_us in times_us]
+                    )
+                )
             ]
         self._gaps_of_list(times_us, has_public=bool(public))
-        return sorted(every, key=lambda each: hour_of(each.changes[0].time_us))
+        return sorted(every, key=lambda correction: hour_of(correction.changes[0].time_us))
 
     async def totals(self, public: Totals) -> Totals:
         """Returns the totals of the same range as the public ones."""
@@ -81,7 +86,8 @@ class PrivatePart:
 
     async def by_hour(self, from_us: int, to_us: int) -> Callable[[Totals], Totals]:
         """Returns a function that does what `totals` does, for any part of a range."""
-        pages, public = self._pages.read(from_us, to_us, "hours"), 0
+        pages = self._pages.read(from_us, to_us, "hours")
+        public = 0
         hours = [hour async for page in pages for hour in page.hours]
         if self._pages.refusal:
             request = twin_requests.totals(*self._names, from_us, to_us)

@@ -71,6 +71,6 @@ async def check_number(
     request.page.only_number = True
     response = await node.ledger.Prove(request, timeout=seconds)
     claim = cast("StateClaim", decode_claim(response.claim))
-    values = [(each.key, each.value) for each in claim.values]
+    values = [(proof.key, proof.value) for proof in claim.values]
     is_own = values == [(twin_number_key(number), encode(name[0]))]
     require(is_own and head and checked_values(claim, head), "it shows another twin's samples")

@@ -54,7 +54,8 @@ class HolderCalls:
 
     def lacks(self, node: RemoteNode, binding: SeriesBinding) -> bool:
         """Returns whether the caller's member holds a period, and a node's member does not."""
-        own, other = self._holders.own, self._holders.member(node)
+        own = self._holders.own
+        other = self._holders.member(node)
         return bool(own) and binding.is_held_by(own) and not binding.is_held_by(other)
 
     async def best[Answer](
@@ -68,7 +69,8 @@ class HolderCalls:
         `wanted` are the periods that it asks for, which tell why another member refuses.
         """
         patience = Patience(self.session, self.seconds)
-        seconds, began_at = min(patience.seconds, _NODE_SECONDS), time.monotonic()
+        seconds = min(patience.seconds, _NODE_SECONDS)
+        began_at = time.monotonic()
         busy_rounds = 0
         while True:
             asked_at = time.monotonic()
@@ -83,12 +85,14 @@ class HolderCalls:
                         continue
                 return answer
             now = time.monotonic()
-            are_down = now - asked_at < seconds / 2 and all(it.code in NO_ANSWER for it in failures)
+            are_down = now - asked_at < seconds / 2 and all(
+                failure.code in NO_ANSWER for failure in failures
+            )
             if (are_down and now - began_at >= self._outage_seconds) or not await patience.pause(
                 failures
             ):
                 # Another member's refusal may only mean that it does not hold the period.
-                raise min(failures, key=lambda it: it.code is Code.SERIES_IS_PRIVATE)
+                raise min(failures, key=lambda error: error.code is Code.SERIES_IS_PRIVATE)
 
     async def _round[Answer](
         self,
@@ -98,7 +102,8 @@ class HolderCalls:
         seconds: float,
     ) -> tuple[list[tuple[Answer, int]], list[LedgerError], dict[Code, LedgerError]]:
         """Asks holders until one lacks nothing; returns answers, failures, and the own nodes'."""
-        answers, failures = list[tuple[Answer, int]](), list[LedgerError]()
+        answers = list[tuple[Answer, int]]()
+        failures = list[LedgerError]()
         own = dict[Code, LedgerError]()
         for node in await self._nodes(readers):
             try:
@@ -106,7 +111,7 @@ class HolderCalls:
             except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
                 failure = self._holders.failure(node, error)
                 if failure.code is Code.SERIES_IS_PRIVATE and any(
-                    self.lacks(node, it) for it in wanted
+                    self.lacks(node, binding) for binding in wanted
                 ):
                     failure = LedgerError(
                         Code.CONTENT_UNAVAILABLE, f"{node.address} lacks it", next_step=_OWN
@@ -124,7 +129,11 @@ class HolderCalls:
     async def _nodes(self, readers: list[str]) -> list[RemoteNode]:
         own = self._holders.nodes(())
         every = [node for group in self.session.nodes.by_address() for node in group]
-        others = [it for it in every if is_holder(readers, self._holders.member(it))]
+        others = [
+            remote_node
+            for remote_node in every
+            if is_holder(readers, self._holders.member(remote_node))
+        ]
         if nodes := dict.fromkeys(own + others):
             return sorted(nodes, key=self._failed.__contains__)
         is_held = self._holders.own and is_holder(readers, self._holders.own)

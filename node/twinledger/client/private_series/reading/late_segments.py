@@ -33,7 +33,8 @@ class LateSegments:
 
     def __init__(self, read: Callable[[Missed], Awaitable[list[TwinUpdate]]]) -> None:
         """`read` returns what has arrived, and takes that out of the owed series."""
-        self._read, self._missed = read, deque[Missed]()
+        self._read = read
+        self._missed = deque[Missed]()
         self._late = deque[TwinUpdate]()
         self._asking: asyncio.Task[None] | None = None
         self._next: asyncio.Task[TwinUpdate | None] | None = None
@@ -87,8 +88,8 @@ class LateSegments:
 
 def _give_up(verb: str, owed: list[TwinUpdate]) -> None:
     """Names the cursor of the first notice, which is the one before its transaction."""
-    count = len({(each.cursor, each.operation_index) for each in owed})
-    cursor = str(min(each.cursor for each in owed))
+    count = len({(update.cursor, update.operation_index) for update in owed})
+    cursor = str(min(update.cursor for update in owed))
     text = (
         f"The watch {verb} {plural(count, 'segment')}, which its later cursors skip. Read the"
         f" periods of the gaps, or watch after {cursor}, which repeats the updates since."

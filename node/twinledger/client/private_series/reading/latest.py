@@ -40,30 +40,31 @@ async def with_latest(
 ) -> Twin:
     """Returns a twin with its `private_latest`. A failure is returned with its series."""
     calls = HolderCalls(session, reads, seconds, _OUTAGE_SECONDS)
-    reading, hints = _Reading(calls, twin, is_past), _Hints()
+    reading = _Reading(calls, twin, is_past)
+    hints = _Hints()
     member = session.identity.member if session.identity else ""
-    held = [it.latest for it in twin.private_series if it.latest.is_held_by(member)]
+    held = [series.latest for series in twin.private_series if series.latest.is_held_by(member)]
     try:
         if held:
-            readers = {it for each in held for it in each.readers}
+            readers = {reader for binding in held for reader in binding.readers}
             hints, reading.node = await calls.best(readers, reading.hints)
     except LedgerError as error:
         return without_latest(twin, error)
-    samples = [await reading.latest(each, hints) for each in twin.private_series]
-    if doubtful := [each.name for each in samples if each.gaps]:
-        gaps = merged(gap for each in samples for gap in each.gaps)
+    samples = [await reading.latest(series, hints) for series in twin.private_series]
+    if doubtful := [sample.name for sample in samples if sample.gaps]:
+        gaps = merged(gap for sample in samples for gap in sample.gaps)
         warn_of_gaps(twin.id, some(doubtful), gaps, may_raise=False)
     return _with(twin, samples)
 
 
 def without_latest(twin: Twin, error: LedgerError) -> Twin:
     """Returns a twin whose private series all have this reason instead of a value."""
-    return _with(twin, [LatestSample(each.name, error=error) for each in twin.private_series])
+    return _with(twin, [LatestSample(series.name, error=error) for series in twin.private_series])
 
 
 def _with(twin: Twin, samples: list[LatestSample]) -> Twin:
-    private = {each.name for each in samples}
-    public = tuple([each for each in twin.series if each.name not in private])
+    private = {sample.name for sample in samples}
+    public = tuple([series for series in twin.series if series.name not in private])
     return replace(twin, series=public, private_latest=tuple(samples))
 
 
@@ -87,12 +88,17 @@ class _Reading:
         height = max(self.twin.height, self.calls.session.seen.height)
         request = pb.FindLatestRequest(twin_id=self.twin.id, min_height=height)
         response = await node.segments.FindLatest(request, timeout=seconds)
-        records, samples = {it.number: it for it in self.twin.private_series}, {}
-        for each in () if self.is_past else response.segments[: len(records)]:
-            segment = Segment(each.collection, each.day, SegmentEntry.decode(0, each.entry))
+        records = {
+            private_series.number: private_series for private_series in self.twin.private_series
+        }
+        samples = {}
+        for excerpt in () if self.is_past else response.segments[: len(records)]:
+            segment = Segment(
+                excerpt.collection, excerpt.day, SegmentEntry.decode(0, excerpt.entry)
+            )
             if not await self._is_committed(segment, seconds):
                 continue
-            for key, leaf in Excerpt(segment.entry.root, each.excerpt).leaves.items():
+            for key, leaf in Excerpt(segment.entry.root, excerpt.excerpt).leaves.items():
                 number, series, binding, _ = split_key(key)
                 if (record := records.get(series)) and binding < len(record.bindings):
                     if number != self._number:
@@ -104,7 +110,7 @@ class _Reading:
                     samples[record.name] = _last(record.name, pairs)
         gaps = [gap_of(it) for each in response.series for it in each.omitted]
         hints = {it.series: (it, samples.get(it.series)) for it in response.series}
-        lacking = sum(each.kind is GapKind.MISSING for each in gaps)
+        lacking = sum(gap.kind is GapKind.MISSING for gap in gaps)
         if not self.calls.is_own(node):  # it may hold less than the caller may read
             lacking += 2 * (len(records) - sum(bool(each.bindings) for each in response.series))
         return (hints, node), lacking
@@ -131,44 +137,55 @@ class _Reading:
         """Returns a series' latest sample, private or public, or the reason why it is unknown."""
         hint, sample = hints.get(record.name, (pb.LatestOfSeries(), None))
         try:
-            since_us = max(record.latest.from_us, *(it.handed_us for it in record.bindings))
+            since_us = max(
+                record.latest.from_us, *(binding.handed_us for binding in record.bindings)
+            )
             self._require_readable(record, hint, since_us, is_public=False)
             if sample is None:
                 sample = await self._from_claims(record, hint.before_us)
-            time_us, is_public = -1 if sample.time_us is None else sample.time_us, False
-            for it in self.twin.series:
-                if it.name == record.name and it.latest_us > time_us:
-                    sample = replace(sample, time_us=it.latest_us, value=it.value)
-                    time_us, is_public = it.latest_us, True
+            time_us = -1 if sample.time_us is None else sample.time_us
+            is_public = False
+            for series in self.twin.series:
+                if series.name == record.name and series.latest_us > time_us:
+                    sample = replace(sample, time_us=series.latest_us, value=series.value)
+                    time_us, is_public = series.latest_us, True
             self._require_readable(record, hint, time_us, is_public=is_public or time_us < 0)
         except LedgerError as error:
             return LatestSample(record.name, error=error)
         gaps = [*sample.gaps, *map(gap_of, () if self.is_past else hint.omitted)]
-        return replace(sample, gaps=merged(each for each in gaps if each.to_us > time_us))
+        return replace(sample, gaps=merged(gap for gap in gaps if gap.to_us > time_us))
 
     def _require_readable(
         self, record: PrivateSeries, hint: pb.LatestOfSeries, time_us: int, *, is_public: bool
     ) -> None:
         """Raises if a period that cannot be read may have a later sample."""
-        name, now_us = f"{record.name} of {self.twin.id}", self.calls.session.time.now_us
-        for number, it in reversed([*enumerate(narrowed(record.bindings))]):
-            if it.reach_us <= time_us and it is not record.latest:
+        name = f"{record.name} of {self.twin.id}"
+        now_us = self.calls.session.time.now_us
+        for number, binding in reversed([*enumerate(narrowed(record.bindings))]):
+            if binding.reach_us <= time_us and binding is not record.latest:
                 continue
-            if it.erased and not is_public and _is_begun_again(it, record.bindings[number + 1 :]):
+            if (
+                binding.erased
+                and not is_public
+                and _is_begun_again(binding, record.bindings[number + 1 :])
+            ):
                 continue
-            is_later = is_public or it.from_us > time_us
-            has_expired = 0 <= time_us < first_kept_day(it.keep_days, now_us) * DAY_US
-            if not it.erased and number not in hint.bindings:
-                if self.node and self.calls.lacks(self.node, it):
+            is_later = is_public or binding.from_us > time_us
+            has_expired = 0 <= time_us < first_kept_day(binding.keep_days, now_us) * DAY_US
+            if not binding.erased and number not in hint.bindings:
+                if self.node and self.calls.lacks(self.node, binding):
                     raise LedgerError(Code.CONTENT_UNAVAILABLE, f"your node is needed for {name}")
                 raise LedgerError(Code.SERIES_IS_PRIVATE, name)
-            if (it.erased and it is record.latest) or (is_later and (it.erased or has_expired)):
+            if (binding.erased and binding is record.latest) or (
+                is_later and (binding.erased or has_expired)
+            ):
                 raise LedgerError(Code.SERIES_ERASED, name)
 
     async def _from_claims(self, record: PrivateSeries, to_us: int) -> LatestSample:
         """Reads backwards from the end of an hour, in growing steps."""
         height = self.twin.height if self.is_past else None
-        pages, length_us = SeriesPages(self.calls, self.twin.id, record, height), HOUR_US
+        pages = SeriesPages(self.calls, self.twin.id, record, height)
+        length_us = HOUR_US
         sample = LatestSample(record.name)
         while to_us > 0 and sample.time_us is None:
             from_us = max(to_us - length_us, 0)
@@ -177,14 +194,21 @@ class _Reading:
                     sample = _last(record.name, page.samples)
             else:
                 hours = pages.read(from_us, to_us, "hours")
-                if ends_us := [it.to_us async for page in hours for it in page.hours if it.count]:
-                    to_us, length_us = ends_us[-1], HOUR_US
+                if ends_us := [
+                    totals.to_us async for page in hours for totals in page.hours if totals.count
+                ]:
+                    to_us = ends_us[-1]
+                    length_us = HOUR_US
                     continue
-            to_us, length_us = from_us, length_us * 8
-        gaps = (it for it in pages.gaps if it.kind not in (GapKind.PRIVATE, GapKind.ERASED))
+            to_us = from_us
+            length_us = length_us * 8
+        gaps = (gap for gap in pages.gaps if gap.kind not in (GapKind.PRIVATE, GapKind.ERASED))
         return replace(sample, gaps=tuple(gaps))
 
 
 def _is_begun_again(erased: SeriesBinding, later: Iterable[SeriesBinding]) -> bool:
     """Returns whether an erased period takes samples again, so that those count in its place."""
-    return any(not it.erased and it.from_us <= erased.from_us < it.to_us for it in later)
+    return any(
+        not binding.erased and binding.from_us <= erased.from_us < binding.to_us
+        for binding in later
+    )

@@ -25,7 +25,8 @@ class SegmentOrigins:
 
     async def of(self, record: PrivateSeries, sample: ProvenSample) -> Origin:
         """Returns the transaction of a sample's segment."""
-        binding, day = record.bindings[sample.binding], sample.time_us // DAY_US
+        binding = record.bindings[sample.binding]
+        day = sample.time_us // DAY_US
         if origin := sample.origin or self._sealed.get((binding.collection, day, sample.segment)):
             return origin
         request = ListSegmentsRequest(
@@ -34,7 +35,7 @@ class SegmentOrigins:
         entries = await self._calls.best(binding.readers, partial(_entries, request))
         if len(self._sealed) > _KEPT_MAX:
             self._sealed.clear()
-        self._sealed |= {(binding.collection, day, it.number): it.origin for it in entries}
+        self._sealed |= {(binding.collection, day, entry.number): entry.origin for entry in entries}
         return entries[0].origin
 
 

@@ -54,8 +54,10 @@ def keep_own_word[Page: (ProvenSeries, SeveralSeries)](
         own.append(page)
         return
     for each in own:
-        days = {it.day for it in each.seals} | {day for day, it in each.leaves.items() if it}
-        others = (it for it in page.seals if member not in it.vouchers and it not in each.seals)
+        days = {seal.day for seal in each.seals} | {day for day, it in each.leaves.items() if it}
+        others = (
+            seal for seal in page.seals if member not in seal.vouchers and seal not in each.seals
+        )
         require(days.isdisjoint(it.day for it in others), f"{member} has not confirmed its seal")
 
 
@@ -63,11 +65,14 @@ async def page_request(
     calls: HolderCalls, question: Question, min_height: int = 0
 ) -> tuple[Any, Checkpoint | None]:
     """Returns a request that sees this client's writes, and the head by which it is checked."""
-    request, head = question.to_message(0), None
+    request = question.to_message(0)
+    head = None
     request.page.SetInParent()
     if isinstance(calls.reads, VerifiedReads):
         trust = await calls.reads.light.fresh(min_height, calls.seconds)
-        head, request.under_size, request.min_height = trust.head, trust.size, trust.size - 1
+        head = trust.head
+        request.under_size = trust.size
+        request.min_height = trust.size - 1
     else:
         request.settled, request.min_height = True, max(min_height, calls.session.seen.height)
     return request, head
@@ -109,11 +114,15 @@ class SeriesPages:
         self, check: _Check[Page], from_us: int, to_us: int, detail: str
     ) -> AsyncIterator[Page]:
         bindings = [it for each in self._several or [self.record] for it in narrowed(each.bindings)]
-        readers = {reader for each in bindings for reader in each.readers}
+        readers = {reader for binding in bindings for reader in binding.readers}
         hours = (to_us - from_us) // HOUR_US
         while from_us < to_us:
             scope = Scope(from_us, min(from_us + hours * HOUR_US, to_us), detail)
-            wanted = [it for it in bindings if it.from_us < scope.to_us and from_us < it.reach_us]
+            wanted = [
+                binding
+                for binding in bindings
+                if binding.from_us < scope.to_us and from_us < binding.reach_us
+            ]
             try:
                 page, end_us, gaps = await self.calls.best(
                     readers, partial(self._page, check, scope, ([], [])), wanted
@@ -125,12 +134,16 @@ class SeriesPages:
                     raise
                 kind = GapKind.ERASED if error.code is Code.SERIES_ERASED else GapKind.PRIVATE
                 self.gaps.append(Gap(kind, from_us, scope.to_us))
-                from_us, self.refusal = scope.to_us, None if self._has_page else error
+                from_us = scope.to_us
+                self.refusal = None if self._has_page else error
             else:
-                self.gaps += [each for each in gaps if each.kind is not GapKind.PUBLIC]
-                from_us, self.refusal, self._has_page = end_us, None, True
+                self.gaps += [gap for gap in gaps if gap.kind is not GapKind.PUBLIC]
+                from_us = end_us
+                self.refusal = None
+                self._has_page = True
                 yield page
-            hours, self.reached_us = min(2 * hours, to_us), from_us
+            hours = min(2 * hours, to_us)
+            self.reached_us = from_us
 
     async def _page[Page: (ProvenSeries, SeveralSeries)](
         self,
@@ -152,11 +165,11 @@ class SeriesPages:
         keep_own_word(self.calls, node, page, own)
         earlier.append(claim)
         is_own = self.calls.is_own(node)
-        gaps = [it for it in page.gaps if it.is_makers_word]
-        doubted = [it for it in gaps if it.kind is GapKind.MISSING or not is_own]
+        gaps = [gap for gap in page.gaps if gap.is_makers_word]
+        doubted = [gap for gap in gaps if gap.kind is GapKind.MISSING or not is_own]
         lacking_us = sum(each.to_us - each.from_us for each in doubted)
         bindings = (it for each in self._several or [self.record] for it in narrowed(each.bindings))
-        lacked = [it for it in bindings if self.calls.lacks(node, it)]
+        lacked = [binding for binding in bindings if self.calls.lacks(node, binding)]
         named = _as_missing(page.gaps, lacked) if lacked else page.gaps
         # Of pages with equal gaps, the later one has the segments of both.
         return (page, claim.to_us, named), lacking_us and max(lacking_us - len(earlier), 1)
@@ -167,23 +180,23 @@ class SeriesPages:
         fields = {"twin_id": self.twin_id, "series": self.record.name, "without_public": True}
         question = Question("series", {**fields, **scope._asdict(), "height": self.height})
         request, head = await page_request(self.calls, question)
-        request.page.several.extend(each.name for each in self._several)
+        request.page.several.extend(series.name for series in self._several)
         response = await node.ledger.Prove(request, timeout=seconds)
         claim = cast("SeriesClaim", decode_claim(response.claim, ANSWER_BYTES_MAX))
         height = head.height if head and self.height is None else self.height
         question.fields.update(to_us=None, height=height)
         if self._several:
             question.fields["series"] = None
-            names = {each.name for each in records_in(claim.state.twin)}
+            names = {record.name for record in records_in(claim.state.twin)}
             require(names == set(request.page.several), "it proves other series than were asked")
         is_asked = answers(claim, question) and scope.from_us < claim.to_us <= scope.to_us
         require(is_asked, f"{node.address} proves something else than was asked")
-        if response.next_file and scope.detail != "samples" and any(it.seal for it in claim.days):
+        if response.next_file and scope.detail != "samples" and any(day.seal for day in claim.days):
             # A later piece may correct an hour of which this one has only the sealed totals.
             return await self._claim(Scope(scope.from_us, claim.to_us, "samples"), node, seconds)
         request.series.to_us, size = claim.to_us, 0
         request.series.height = BlockHeader.decode(claim.state.block.header).height
-        files = sum(len(each.segments) for each in claim.days)
+        files = sum(len(day.segments) for day in claim.days)
         while response.next_file:
             require(request.page.first_file < response.next_file < files, "its pieces never end")
             if (size := size + len(response.claim)) > _PAGE_BYTES_MAX:
@@ -199,7 +212,7 @@ class SeriesPages:
 
 def _as_missing(gaps: Sequence[Gap], lacked: Sequence[SeriesBinding]) -> tuple[Gap, ...]:
     """Returns gaps that call the caller's own periods missing, and not private."""
-    spans = [(it.from_us, it.reach_us + SAMPLE_LEAD_US_MAX + 1) for it in lacked]
+    spans = [(binding.from_us, binding.reach_us + SAMPLE_LEAD_US_MAX + 1) for binding in lacked]
     result = [it for it in gaps if it.kind is not GapKind.PRIVATE]
     for gap in (it for it in gaps if it.kind is GapKind.PRIVATE):
         inner = (us for span in spans for us in span)
@@ -212,7 +225,9 @@ def _as_missing(gaps: Sequence[Gap], lacked: Sequence[SeriesBinding]) -> tuple[G
 
 
 def _outline(claim: SeriesClaim) -> object:
-    days = [(it.lacks, it.seal, it.excerpt, [s.details for s in it.segments]) for it in claim.days]
+    days = [
+        (day.lacks, day.seal, day.excerpt, [s.details for s in day.segments]) for day in claim.days
+    ]
     return claim.to_us, claim.detail, claim.withheld, days
 
 

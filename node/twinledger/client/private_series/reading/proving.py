@@ -22,10 +22,10 @@ async def from_holders(
         proof = await attempt(node, seconds)
         if proof.series:
             keep_own_word(calls, node, proof.series, own)
-        gaps = [each for each in proof.series.gaps if each.is_makers_word] if proof.series else []
-        if calls.is_own(node) and all(each.kind is not GapKind.MISSING for each in gaps):
+        gaps = [gap for gap in proof.series.gaps if gap.is_makers_word] if proof.series else []
+        if calls.is_own(node) and all(gap.kind is not GapKind.MISSING for gap in gaps):
             return proof, 0
-        return proof, sum(each.to_us - each.from_us for each in gaps)
+        return proof, sum(gap.to_us - gap.from_us for gap in gaps)
 
     proof = await calls.best([EVERY_MEMBER], ranked)
     if question.warns and proof.series:

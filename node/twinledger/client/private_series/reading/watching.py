@@ -47,7 +47,7 @@ class _Arrived:
         return {
             name
             for name, gaps in self.gaps.items()
-            if any(each.kind is GapKind.MISSING for each in gaps)
+            if any(gap.kind is GapKind.MISSING for gap in gaps)
             and not (self.samples.get(name) or self.corrections.get(name))
         }
 
@@ -71,8 +71,10 @@ class _Arrived:
         if record.record.batches or gaps:
             yield replace(notice, twin_id=twin_id, operation=record, _gaps=gaps)
         for name, corrections in self.corrections.items():
-            for it in corrections:
-                operation = operations.correct_samples(twin_id, name, it.changes, it.reason)
+            for correction in corrections:
+                operation = operations.correct_samples(
+                    twin_id, name, correction.changes, correction.reason
+                )
                 yield replace(notice, twin_id=twin_id, operation=operation, _gaps={})
 
 
@@ -82,7 +84,9 @@ class SegmentWatch:
     def __init__(
         self, session: Session, reads: Reads, twin_ids: Sequence[str], prefix: str
     ) -> None:
-        self._calls, self._twin_ids, self._prefix = HolderCalls(session, reads), twin_ids, prefix
+        self._calls = HolderCalls(session, reads)
+        self._twin_ids = twin_ids
+        self._prefix = prefix
         self._numbers: dict[str, int] = {}
         self._records: dict[tuple[str, str], PrivateSeries] = {}
         self._last = (0, 0, 0)
@@ -105,9 +109,10 @@ class SegmentWatch:
             self.late.add(missed)
 
     async def _late_updates(self, missed: Missed) -> list[TwinUpdate]:
-        updates, owed = list[TwinUpdate](), set[tuple[str, str]]()
+        updates = list[TwinUpdate]()
+        owed = set[tuple[str, str]]()
         async for twin_id, arrived in self._twins(missed.notice):
-            names = {it for it in arrived.gaps if (twin_id, it) in missed.series}
+            names = {gap for gap in arrived.gaps if (twin_id, gap) in missed.series}
             owed.update((twin_id, name) for name in arrived.missing())
             arrived.keep(names - arrived.missing())
             updates += arrived.updates(missed.notice, twin_id)
@@ -143,36 +148,42 @@ class SegmentWatch:
         numbers = range(request.first_twin, response.next_twin or last + 1)
         require(numbers and numbers.stop <= last + 1, "its pages never end")
         leaves = Excerpt(segment.entry.root, response.excerpt).leaves if response.excerpt else {}
-        by_slot, twins = defaultdict[int, list[int]](list), defaultdict[str, _Arrived](_Arrived)
+        by_slot = defaultdict[int, list[int]](list)
+        twins = defaultdict[str, _Arrived](_Arrived)
         for key in sorted(set(response.counted)):
             by_slot[slot_of(key)].append(key)
-        for slot, it in {each.slot: each for each in response.series}.items():
+        for slot, series in {
+            watched_series.slot: watched_series for watched_series in response.series
+        }.items():
             require(split_key(slot).twin in numbers, "it repeats a twin")
-            record, arrived = await self._record(it, node, seconds), twins[it.twin_id]
-            arrived.gaps[it.series] += map(gap_of, it.omitted)
+            record = await self._record(series, node, seconds)
+            arrived = twins[series.twin_id]
+            arrived.gaps[series.series] += map(gap_of, series.omitted)
             if response.sealed_number or (segment.entry.corrects and by_slot[slot]):
-                pages = SeriesPages(self._calls, it.twin_id, record)
+                pages = SeriesPages(self._calls, series.twin_id, record)
                 await _add_from_claim(arrived, pages, segment, slot, response.sealed_number)
                 continue
             for leaf in map(leaves.__getitem__, by_slot[slot]):
                 segment.check(leaf, record)
-                arrived.samples[it.series].times_us += leaf.times_us
-                arrived.samples[it.series].values += leaf.values
-        gaps = [gap for it in twins.values() for each in it.gaps.values() for gap in each]
+                arrived.samples[series.series].times_us += leaf.times_us
+                arrived.samples[series.series].values += leaf.values
+        gaps = [gap for twin in twins.values() for each in twin.gaps.values() for gap in each]
         return (twins, response.next_twin), sum(it.kind is GapKind.MISSING for it in gaps)
 
     async def _record(
         self, it: pb.WatchedSeries, node: RemoteNode, seconds: float
     ) -> PrivateSeries:
         """Returns the record of a series, once it is proven that the slot is its own."""
-        name, parts = (it.twin_id, it.series), split_key(it.slot)
+        name = (it.twin_id, it.series)
+        parts = split_key(it.slot)
         is_watched = it.twin_id in self._twin_ids or it.twin_id.startswith(self._prefix or "\0")
         require(is_watched or not (self._twin_ids or self._prefix), "a twin is not watched")
         if name not in self._records or parts.binding >= len(self._records[name].bindings):
             if len(self._records) > _KNOWN_SERIES_MAX:
-                self._records, self._numbers = {}, {}
+                self._records = {}
+                self._numbers = {}
             twin = await self._calls.reads.complete_twin(it.twin_id, seconds)
-            self._records |= {(twin.id, each.name): each for each in twin.private_series}
+            self._records |= {(twin.id, series.name): series for series in twin.private_series}
         record = self._records[name]
         if self._numbers.get(it.twin_id) != parts.twin:
             await check_number(self._calls, node, seconds, name, parts.twin)
@@ -185,15 +196,18 @@ async def _add_from_claim(
 ) -> None:
     """Reads the segment's hours. Only they show a sealed segment, or whether a correction won."""
     (_, day, entry), name = segment, pages.record.name
-    period, samples = Gap.of_hours(GapKind.MISSING, day, entry.hours), arrived.samples[name]
+    period = Gap.of_hours(GapKind.MISSING, day, entry.hours)
+    samples = arrived.samples[name]
     arrived.corrections[name] = []
     async for page in pages.read(period.from_us, period.to_us, "samples"):
-        arrived.corrections[name] += [it for it in page.corrections if it.origin == entry.origin]
+        arrived.corrections[name] += [
+            correction for correction in page.corrections if correction.origin == entry.origin
+        ]
         leaves = page.leaves.get(day, {})
         for leaf in (it for hour in range(HOURS) for it in leaves.get(slot | hour, ())):
             own = [at for at, each in enumerate(leaf.segments) if each == number]
             samples.times_us += [leaf.times_us[each] for each in own]
             samples.values += [leaf.values[each] for each in own]
     if not (samples or arrived.corrections[name]):
-        lost = (it for it in pages.gaps if it.kind in (GapKind.MISSING, GapKind.REFUSED))
-        arrived.gaps[name] += [it for it in lost if it.author in ("", entry.origin.authors[0])]
+        lost = (gap for gap in pages.gaps if gap.kind in (GapKind.MISSING, GapKind.REFUSED))
+        arrived.gaps[name] += [gap for gap in lost if gap.author in ("", entry.origin.authors[0])]

@@ -51,7 +51,7 @@ async def hours_where(
             if has_any(totals) and key.period.is_hour:
                 yield totals
             elif has_any(totals):
-                parts = [key._replace(period=each) for each in parts_of(key.period)]
+                parts = [key._replace(period=period) for period in parts_of(key.period)]
                 async with aclosing(among(parts)) as inner:
                     async for hour in inner:
                         yield hour
@@ -103,7 +103,8 @@ async def read_corrections(
     corrected = hours_where(reads, twin_id, series, times_us, lambda it: it.revisions)
     async with aclosing(corrected) as hours:
         async for totals in hours:
-            hour, key = (series, totals.from_us), hour_key(twin_id, series, totals.from_us)
+            hour = (series, totals.from_us)
+            key = hour_key(twin_id, series, totals.from_us)
             corrections = (await corrections_of_hours(reads, twin_id, {hour: totals}))[hour]
             for number, correction in enumerate(corrections, start=1):
                 yield correction_key(key, number), correction
@@ -128,8 +129,11 @@ class FormerSamples(NamedTuple):
 
 def former_samples(corrections: Iterable[Correction]) -> FormerSamples:
     """Returns the old values of corrections, which an old file would bring back."""
-    changes = [change for each in corrections for change in each.changes]
-    times_us = {each.time_us for each in changes if each.withdrawn}
-    old = {sample_identity(each.time_us, each.old): each.time_us for each in changes}
+    changes = [change for correction in corrections for change in correction.changes]
+    times_us = {sample_change.time_us for sample_change in changes if sample_change.withdrawn}
+    old = {
+        sample_identity(sample_change.time_us, sample_change.old): sample_change.time_us
+        for sample_change in changes
+    }
     withdrawn = (sample for sample, time_us in old.items() if time_us in times_us)
     return FormerSamples(frozenset(old), frozenset(withdrawn))

@@ -69,7 +69,8 @@ async def _search(
         for start in range(0, len(times_us), _PAGE_US):  # so dense that a search saves nothing
             yield await _hours(reads, twin_id, series, times_us[start:][:_PAGE_US])
         return
-    to_days, to_hours = _Divider(reads, keys[0], DAY_US), _Divider(reads, keys[0], HOUR_US)
+    to_days = _Divider(reads, keys[0], DAY_US)
+    to_hours = _Divider(reads, keys[0], HOUR_US)
     while months:
         days = await to_days.take(months)
         while days:
@@ -87,7 +88,9 @@ class _Divider:
 
     def __init__(self, reads: Reads, key: TotalsKey, part_us: int) -> None:
         """`key` is any key of the series, and `part_us` the length of a day or an hour."""
-        self._reads, self._key, self._part_us = reads, key, part_us
+        self._reads = reads
+        self._key = key
+        self._part_us = part_us
         self._usual_us = set[int]()
         """Where the filled parts of the last batch began within their periods."""
 
@@ -97,16 +100,19 @@ class _Divider:
         A period that is no longer than a part is returned as it is.
         """
         size = _BATCH if self._usual_us else _FIRST_BATCH
-        short, wholes = list[Totals](), list[Totals]()
+        short = list[Totals]()
+        wholes = list[Totals]()
         while periods and len(wholes) < size:
             each = periods.pop(0)
             (wholes if each.to_us - each.from_us > self._part_us else short).append(each)
         parts = await self._read(wholes, is_usual=True)
-        incomplete = [each for each in wholes if not _adds_up(each, parts[each.from_us])]
+        incomplete = [totals for totals in wholes if not _adds_up(totals, parts[totals.from_us])]
         for from_us, others in (await self._read(incomplete, is_usual=False)).items():
             parts[from_us] += others
-        self._usual_us = {it.from_us - from_us for from_us, own in parts.items() for it in own}
-        short += (it for own in parts.values() for it in own)
+        self._usual_us = {
+            totals.from_us - from_us for from_us, own in parts.items() for totals in own
+        }
+        short += (totals for own in parts.values() for totals in own)
         return sorted(short, key=attrgetter("from_us"))
 
     async def _read(self, wholes: Sequence[Totals], *, is_usual: bool) -> dict[int, list[Totals]]:
@@ -119,8 +125,11 @@ class _Divider:
             for from_us in range(whole.from_us, whole.to_us, self._part_us)
             if (from_us - whole.from_us in self._usual_us) == is_usual
         }
-        keys = [TotalsKey(twin_id, series, periods_at(each)[level]) for each in sorted(starts_us)]
-        parts: dict[int, list[Totals]] = {each.from_us: [] for each in wholes}
+        keys = [
+            TotalsKey(twin_id, series, periods_at(start_us)[level])
+            for start_us in sorted(starts_us)
+        ]
+        parts: dict[int, list[Totals]] = {totals.from_us: [] for totals in wholes}
         for start in range(0, len(keys), PAGE_SIZE):
             page = await self._reads.period_totals(keys[start : start + PAGE_SIZE])
             for part in filter(ever_filled, page):
@@ -135,9 +144,9 @@ def _adds_up(whole: Totals, parts: Sequence[Totals]) -> bool:
     whole, so a sample that one has gained meanwhile could stand in for that of another.
     """
     is_comparable = not whole.revisions and all(
-        each.last_version <= whole.last_version for each in parts
+        totals.last_version <= whole.last_version for totals in parts
     )
-    return is_comparable and sum(each.count for each in parts) == whole.count
+    return is_comparable and sum(totals.count for totals in parts) == whole.count
 
 
 async def every_hour(
@@ -145,17 +154,22 @@ async def every_hour(
 ) -> AsyncGenerator[list[Totals]]:
     """Yields the totals of all hours of a range, a page at a time. Raises BAD_REQUEST."""
     check_range(from_us, to_us)
-    hours_us, is_dense = range(from_us, to_us, HOUR_US), True
+    hours_us = range(from_us, to_us, HOUR_US)
+    is_dense = True
     while hours_us:
         # The first page is read hour by hour, as is each after one that was mostly filled.
         size = PAGE_SIZE if is_dense else 10 * PAGE_SIZE
-        page_us, hours_us = hours_us[:size], hours_us[size:]
+        page_us = hours_us[:size]
+        hours_us = hours_us[size:]
         if is_dense:
             page = await _hours(reads, twin_id, series, page_us)
         else:
-            filled = {it.from_us: it async for it in filled_hours(reads, twin_id, series, page_us)}
+            filled = {
+                totals.from_us: totals
+                async for totals in filled_hours(reads, twin_id, series, page_us)
+            }
             page = [filled.get(each) or Totals(each, each + HOUR_US) for each in page_us]
-        is_dense = 2 * sum(each.count > 0 for each in page) > len(page)
+        is_dense = 2 * sum(totals.count > 0 for totals in page) > len(page)
         yield page
 
 
@@ -173,7 +187,8 @@ async def every_step(reads: Reads, steps: Sequence[GetTotalsRequest]) -> AsyncGe
 
 async def _empty_steps(reads: Reads, steps: Sequence[GetTotalsRequest]) -> set[int]:
     """Returns the starts of the empty ones among adjacent ranges; none if they may be few."""
-    twin_id, series = steps[0].twin_id, steps[0].series
+    twin_id = steps[0].twin_id
+    series = steps[0].series
     times_us = range(steps[0].from_us, steps[-1].to_us)
     if len(steps) <= _FEW_STEPS or len(times_us) > STRIDE_US:
         return set()
@@ -181,9 +196,9 @@ async def _empty_steps(reads: Reads, steps: Sequence[GetTotalsRequest]) -> set[i
     (whole,) = await reads.totals(request, None)
     if whole.count + whole.corrections >= len(steps):
         return set()
-    filled_us = [each.from_us async for each in filled_hours(reads, twin_id, series, times_us)]
+    filled_us = [totals.from_us async for totals in filled_hours(reads, twin_id, series, times_us)]
     return {
-        each.from_us
-        for each in steps
-        if bisect_left(filled_us, each.from_us) == bisect_left(filled_us, each.to_us)
+        step.from_us
+        for step in steps
+        if bisect_left(filled_us, step.from_us) == bisect_left(filled_us, step.to_us)
     }

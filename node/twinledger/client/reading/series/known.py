@@ -19,7 +19,9 @@ _NAMED_MAX: Final = 5
 async def require_series(session: Session, reads: Reads, twin_id: str, series: str) -> None:
     """Raises SERIES_NOT_FOUND unless a twin has or had a series, or its model defines it."""
     twin = await reads.twin(twin_id, None)
-    names = {each.name for each in twin.series} | {each.name for each in twin.private_series}
+    names = {each.name for each in twin.series} | {
+        private_series.name for private_series in twin.private_series
+    }
     if series in names or await _is_in_model(reads, twin.model, series):
         return
     if await _was_withdrawn(session, reads, twin_id, series):
@@ -50,4 +52,4 @@ async def _was_withdrawn(session: Session, reads: Reads, twin_id: str, series: s
     """Asks the totals, which stay when a series leaves its twin with its last sample."""
     tomorrow_us = (session.time.now_us // DAY_US + 1) * DAY_US
     request = twin_requests.totals(twin_id, series, 0, tomorrow_us)
-    return any(each.corrections for each in await reads.totals(request, None))
+    return any(totals.corrections for totals in await reads.totals(request, None))

@@ -59,14 +59,16 @@ async def read_samples(
         twin = await reads.twin(twin_id, None)
         for each in twin.series if twin.version <= last_version else ():  # it may have shrunk
             if each.name == series:
-                first, last = each.earliest_us // HOUR_US, each.latest_us // HOUR_US
+                first = each.earliest_us // HOUR_US
+                last = each.latest_us // HOUR_US
                 numbers = range(max(numbers.start, first), min(numbers.stop, last + 1))
     times_us = range(numbers.start * HOUR_US, numbers.stop * HOUR_US)
     wanted = {
-        (series, it.from_us): it async for it in filled_hours(reads, twin_id, series, times_us)
+        (series, totals.from_us): totals
+        async for totals in filled_hours(reads, twin_id, series, times_us)
     }
     samples = (await samples_of_hours(session, reads, twin_id, wanted, last_version))[0][series]
-    is_wanted = [from_us <= each < to_us for each in samples.times_us]
+    is_wanted = [from_us <= time_us < to_us for time_us in samples.times_us]
     samples.times_us = [*compress(samples.times_us, is_wanted)]
     samples.values = [*compress(samples.values, is_wanted)]
     return samples
@@ -79,7 +81,7 @@ async def corrections_between(
     corrections = []
     await reads.twin(twin_id, None)  # a twin that does not exist has none either
     async for _, correction in read_corrections(reads, twin_id, series, times_us):
-        if changes := tuple(each for each in correction.changes if each.time_us in times_us):
+        if changes := tuple(change for change in correction.changes if change.time_us in times_us):
             corrections.append(replace(correction, changes=changes))
     return corrections
 
@@ -113,10 +115,16 @@ async def samples_of_hours(
         hour: HourReading(totals, corrections[hour])
         for hour, totals in hours.items()
         # An hour that was empty by then needs no blocks.
-        if totals.count or any(each.version > last_version for each in corrections[hour])
+        if totals.count
+        or any(correction.version > last_version for correction in corrections[hour])
     }
-    made = (it for each in corrections.values() for it in each if it.version <= last_version)
-    count = sum(len(each.changes) for each in made)
+    made = (
+        correction
+        for each in corrections.values()
+        for correction in each
+        if correction.version <= last_version
+    )
+    count = sum(len(correction.changes) for correction in made)
     return await _read(session, twin_id, readings, last_version), count
 
 
@@ -172,13 +180,16 @@ class _Reading:
         self._session = session
         self._twin_id = twin_id
         self._readings = hours
-        self._hours = {hour: each.totals for hour, each in hours.items()}
+        self._hours = {hour: reading.totals for hour, reading in hours.items()}
         self._last_version = last_version
         self._missing = {hour: totals.count for hour, totals in self._hours.items()}
-        self._digests = {hour: each.digest for hour, each in hours.items()}
+        self._digests = {hour: reading.digest for hour, reading in hours.items()}
         self._correctors = {
-            hour: [(it.version, Corrector(it.changes)) for it in each.corrections]
-            for hour, each in hours.items()
+            hour: [
+                (correction.version, Corrector(correction.changes))
+                for correction in reading.corrections
+            ]
+            for hour, reading in hours.items()
         }
         self._samples = defaultdict[str, Samples](Samples)
         self.sources = set[RemoteNode]()
@@ -190,7 +201,7 @@ class _Reading:
                     if batch.times_us:
                         self._add(update, batch)
         for hour, totals in self._hours.items():
-            lacks_old_value = any(each.pending for _, each in self._correctors[hour])
+            lacks_old_value = any(corrector.pending for _, corrector in self._correctors[hour])
             if self._digests[hour] != totals.digest or lacks_old_value:
                 raise self._mismatch(hour)
         return self._samples
@@ -205,7 +216,7 @@ class _Reading:
                 raise LedgerError(Code.HEIGHT_NOT_REACHED, detail)
             page = response.updates
             due = range(request.after_version + 1, versions.stop)[: len(page)]
-            if not page or [each.version for each in page] != [*due]:
+            if not page or [twin_update.version for twin_update in page] != [*due]:
                 detail = f"update {request.after_version + 1} of {self._twin_id} is missing"
                 raise LedgerError(Code.ANSWER_UNPROVEN, detail)
             self.sources.add(node)
@@ -224,7 +235,8 @@ class _Reading:
                 yield update
 
     def _add(self, update: pb.TwinUpdate, batch: telemetry_pb2.Batch) -> None:
-        hour, version = (batch.series, hour_of(batch.times_us[0])), update.version
+        hour = (batch.series, hour_of(batch.times_us[0]))
+        version = update.version
         totals = self._hours.get(hour)
         if totals is None or not totals.first_version <= version <= totals.last_version:
             return
@@ -253,7 +265,9 @@ class _Reading:
         return _MismatchError(Code.ANSWER_UNPROVEN, detail)
 
     def _pruned(self, error: LedgerError, version: int) -> LedgerError:
-        series, hour_us = min(key for key, it in self._hours.items() if it.last_version >= version)
+        series, hour_us = min(
+            key for key, totals in self._hours.items() if totals.last_version >= version
+        )
         detail = (
             f"the blocks with samples of {series} in the hour {hour_text(hour_us)} are gone;"
             f" their totals remain, and later hours may still have samples ({error.detail})"
@@ -264,7 +278,7 @@ class _Reading:
 def merged_versions(hours: Iterable[Totals]) -> list[range]:
     """Returns the versions that may have added to the hours, as ascending, disjoint ranges."""
     merged: list[range] = []
-    for first, last in sorted((each.first_version, each.last_version) for each in hours):
+    for first, last in sorted((totals.first_version, totals.last_version) for totals in hours):
         if merged and first <= merged[-1].stop:
             merged[-1] = range(merged[-1].start, max(merged[-1].stop, last + 1))
         else:

@@ -93,7 +93,8 @@ def derived_fields(code: str, detail: str) -> dict[str, str]:
     if not detail or code not in Code.__members__:
         return {}
     matches = (_pattern(_BEGINNING + it).search(detail) for it in SENTENCES.get(Code(code), ()))
-    beginning, ending = next(filter(None, matches), None), _pattern(_KEPT_OUT).search(detail)
+    beginning = next(filter(None, matches), None)
+    ending = _pattern(_KEPT_OUT).search(detail)
     fields = {}
     for match in filter(None, (beginning, ending)):
         for name, value in match.groupdict().items():

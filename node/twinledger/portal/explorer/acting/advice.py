@@ -69,17 +69,22 @@ def next_step(error: LedgerError) -> str:
     if error.code in _ADVICE:
         return _ADVICE[error.code]
     sentences = re.split(r"(?<=\.) (?=[A-Z])", _OPTION_NAMES.sub("", error.next_step))
-    usable = [each for each in sentences if not _FOR_PROGRAMMERS.search(each)]
+    usable = [sentence for sentence in sentences if not _FOR_PROGRAMMERS.search(sentence)]
     return " ".join(usable) or "Check what you entered, or ask an admin of your company."
 
 
 def background(view: View, error: LedgerError) -> list[str]:
     """Returns what else explains a refusal: the condition of a rule."""
-    rule, twin_id = error.fields.get("rule"), error.fields.get("twin")
+    rule = error.fields.get("rule")
+    twin_id = error.fields.get("twin")
     if error.code is Code.RULE_VIOLATED and twin_id:
         binding = rules.binding(view, twin_id)
-        texts = (it.text for it in binding if rule in (it.id, it.id.partition("@")[0]))
-        return [f"The rule requires: {each.partition(_REQUIRE)[2].strip()}" for each in texts]
+        texts = (
+            version.text
+            for version in binding
+            if rule in (version.id, version.id.partition("@")[0])
+        )
+        return [f"The rule requires: {text.partition(_REQUIRE)[2].strip()}" for text in texts]
     return []
 
 

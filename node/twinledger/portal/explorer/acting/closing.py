@@ -85,7 +85,8 @@ async def _confirm(
 
     closing = alarm.twin_id, alarm.name, alarm.version, note
     seen_at = None if alarm.seen_at_us is None else Timestamp(alarm.seen_at_us)
-    action, details = agreements.close_alarm(*closing, seen_at), None
+    action = agreements.close_alarm(*closing, seen_at)
+    details = None
     if photo := await field.read():
         if photo.media_type not in PICTURES or not photo.content:
             detail = f"{photo.name} is no photo; choose a JPEG, PNG, WebP, AVIF or GIF"
@@ -95,7 +96,7 @@ async def _confirm(
             photo.content,
             name=f"alarm-{alarm.version}.{photo.media_type.partition('/')[2]}",
             media_type=photo.media_type,
-            readers=[f"member:{each}" for each in readers],
+            readers=[f"member:{reader}" for reader in readers],
             then=[operations.close_alarm(*closing, seen_at=seen_at)],
         )
         details = partial(preview, photo)

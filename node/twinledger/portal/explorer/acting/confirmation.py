@@ -145,10 +145,13 @@ class _Confirmation:
             fate = "This is private: only the series' readers get it, and it can be erased."
         elif self.samples:
             fate = "This reading reaches every member. The ledger keeps this for good."
-        rows, repeated = list[wording.Row](), list[wording.Row]()
-        for each in draft.plan.operations:
-            sentence, *values = wording.rows_of(each, models, self.within)
-            (repeated if each.WhichOneof("kind") in _IN_THE_QUESTION else rows).append(sentence)
+        rows = list[wording.Row]()
+        repeated = list[wording.Row]()
+        for operation in draft.plan.operations:
+            sentence, *values = wording.rows_of(operation, models, self.within)
+            (repeated if operation.WhichOneof("kind") in _IN_THE_QUESTION else rows).append(
+                sentence
+            )
             rows += values
         rows += self.samples if is_private else ()
         with self._step(self.title):
@@ -169,12 +172,12 @@ class _Confirmation:
         return advice.decides(finding) and finding.code not in self.covered
 
     def _fold(self, draft: Draft, models: wording.Vocabularies, rows: list[wording.Row]) -> None:
-        notes = [each for each in draft.plan.findings if not self._decides(each)]
-        is_unchecked = any(each.code == "NOT_CHECKED" for each in notes)
+        notes = [finding for finding in draft.plan.findings if not self._decides(finding)]
+        is_unchecked = any(finding.code == "NOT_CHECKED" for finding in notes)
         summary = "Details, and what was not checked" if is_unchecked else "Details"
         with elements.details(summary, "rest"), elements.line(classes="stack"):
-            for each in notes:
-                elements.line(advice.in_browser(each))
+            for note in notes:
+                elements.line(advice.in_browser(note))
             if self.folded:
                 self.folded()
             if draft.simulation and (
@@ -290,9 +293,9 @@ class _Confirmation:
                 elements.link("this transaction", f"/transactions/{receipt.transaction_id.hex()}")
                 elements.text(".")
             _consequences(receipt)
-            for each in result.warnings:
-                if each not in draft.plan.findings:
-                    advice.add_finding(each)
+            for warning in result.warnings:
+                if warning not in draft.plan.findings:
+                    advice.add_finding(warning)
             if not is_followed:
                 elements.note("This mirror is behind, and does not show it yet.")
             self._close_button("Continue")
@@ -320,10 +323,12 @@ def _consequences(receipt: TransactionReceipt) -> None:
             reason = f"The node gives the reason {run.code or 'none'}. It stays open."
             elements.alarm("The approved changes could not be made.", reason)
     # If such a rule does more than raise alarms, the result has a warning of its own.
-    unsure = [each for each in receipt.firings if each.detail.endswith(UNKNOWN_DURATION)]
-    for rule in dict.fromkeys(words.without_versions(each.rule) for each in unsure):
+    unsure = [firing for firing in receipt.firings if firing.detail.endswith(UNKNOWN_DURATION)]
+    for rule in dict.fromkeys(words.without_versions(firing.rule) for firing in unsure):
         elements.note(f"The rule {rule} took no action. {wording.JUDGED}")
-    failed = dict.fromkeys(it.rule for it in receipt.firings if it.failed and it not in unsure)
+    failed = dict.fromkeys(
+        firing.rule for firing in receipt.firings if firing.failed and firing not in unsure
+    )
     elements.warnings(
         f"The rule {words.without_versions(each)} failed afterwards." for each in failed
     )

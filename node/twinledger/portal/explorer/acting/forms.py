@@ -51,7 +51,8 @@ def form(on_submit: Callable[[Fields], Awaitable[object]], classes: str = "stack
     `on_submit` gets the texts of the named fields, and the name and value of the pressed button.
     The browser chooses them all, so any may be missing. Submissions during a call are dropped.
     """
-    element, problem = Tag("form", f"entering {classes}"), elements.line(classes="region")
+    element = Tag("form", f"entering {classes}")
+    problem = elements.line(classes="region")
     is_busy = False
 
     async def submit(event: GenericEventArguments) -> None:

@@ -58,7 +58,7 @@ def _behaviour(version: RuleVersion, explanation: tuple[str, ...]) -> str:
     if rule is None or not rule.actions:
         return "What it does cannot be put into words, so read its text."
     watched = [f"reads {listing(map(words.key, rule.watched_paths))}"] if rule.watched_paths else []
-    actions = dict.fromkeys(it for each in rule.actions for it in _action(each))
+    actions = dict.fromkeys(it for action in rule.actions for it in _action(action))
     return f"It {listing([*watched, *actions])}."
 
 
@@ -97,10 +97,8 @@ def accept_button(visit: Visit, version: RuleVersion, explanation: tuple[str, ..
 
     async def accept() -> None:
         action = agreements.accept_rule(version.id, grant_writes=version.writes_without_grant)
-        title, whole = (
-            f"Accept {name(version.id)}?",
-            partial(text_and_sentences, version, explanation),
-        )
+        title = f"Accept {name(version.id)}?"
+        whole = partial(text_and_sentences, version, explanation)
         await confirm(visit, title, action, verb="Accept", details=details, folded=whole)
 
     if can_sign(visit.request):

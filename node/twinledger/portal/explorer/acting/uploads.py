@@ -142,10 +142,13 @@ class FileField:
         _held[self._key] = account, size
 
     async def _content(self, size: int) -> bytes:
-        parts, start, step = [], 0, _SMALL_PART_BYTES
+        parts = []
+        start = 0
+        step = _SMALL_PART_BYTES
         while start < size:
             self._status.write(f"Uploading… {start * 10 // size * 10} %")
-            end, began_s = min(start + step, size), time.monotonic()
+            end = min(start + step, size)
+            began_s = time.monotonic()
             answer = await self._ask(_PART % (self._input.id, start, end))
             try:
                 part = base64.b64decode(answer, validate=True)
@@ -156,7 +159,8 @@ class FileField:
                 raise LedgerError(Code.BAD_REQUEST, detail)
             parts.append(part)
             is_quick = time.monotonic() - began_s < step / _QUICK_BYTES_PER_S
-            start, step = end, _LARGE_PART_BYTES if is_quick else _SMALL_PART_BYTES
+            start = end
+            step = _LARGE_PART_BYTES if is_quick else _SMALL_PART_BYTES
         return b"".join(parts)
 
     async def _ask(self, script: str) -> Any:

@@ -49,11 +49,13 @@ class Waiting(NamedTuple):
 
 def find(view: View) -> Waiting:
     """Returns what waits for the reader."""
-    asked, more = list[int](), {"approvals": True}
+    asked = list[int]()
+    more = {"approvals": True}
     with suppress_codes(Code.QUESTION_TOO_SLOW):  # a flood of approvals must not slow every page
         page = approvals.page(view, waiting=True, limit=LISTED_MAX, work_max=_APPROVALS_WORK)
-        asked, more["approvals"] = [each.number for each in page.items], page.next is not None
-    proposals, offers = list[int](), list[tuple[str, int]]()
+        asked, more["approvals"] = [summary.number for summary in page.items], page.next is not None
+    proposals = list[int]()
+    offers = list[tuple[str, int]]()
     if view.reader.role in VOTERS:
         proposals, more["proposals"] = consortium.unvoted(view, LISTED_MAX)
         offers, more["offers"] = rules.offers(view, LISTED_MAX)

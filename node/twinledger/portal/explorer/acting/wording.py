@@ -50,8 +50,8 @@ class Row(NamedTuple):
 def vocabularies(view: View, operations: Sequence[Operation]) -> Vocabularies:
     """Returns the words for the twins that operations name, as far as they may be read."""
     result: dict[str, Vocabulary] = {}
-    for each in (it for outer in operations for it in (outer, *outer.ask_approval.operations)):
-        message = getattr(each, each.WhichOneof("kind") or "update_twin")
+    for operation in (it for outer in operations for it in (outer, *outer.ask_approval.operations)):
+        message = getattr(operation, operation.WhichOneof("kind") or "update_twin")
         twin_id = getattr(message, "twin_id", "") or getattr(message, "source_id", "")
         if twin_id and twin_id not in result and len(result) < _TWINS_MAX:
             result[twin_id] = PLAIN
@@ -128,7 +128,9 @@ def _times(message: Any) -> Iterator[int]:
         if field.name.endswith("_us"):
             yield from (min(items), max(items))
         elif field.message_type and field.message_type.name != "Value":
-            yield from (it for each in items if hasattr(each, "ListFields") for it in _times(each))
+            yield from (
+                time for item in items if hasattr(item, "ListFields") for time in _times(item)
+            )
 
 
 def _local_moment(time_us: int) -> str:
@@ -141,7 +143,8 @@ def rows_with_present(
     view: View, operations: Sequence[Operation], limit: int | None = None
 ) -> list[Row]:
     """Returns the first rows of operations, with the readable values that they would replace."""
-    models, looked_up = vocabularies(view, operations), 0
+    models = vocabularies(view, operations)
+    looked_up = 0
 
     def rows() -> Iterator[Row]:
         nonlocal looked_up
@@ -166,7 +169,7 @@ def rows_with_present(
 
 def _asking(operation: Operation, models: Vocabularies, within: str) -> Iterator[Row]:
     asked = operation.ask_approval
-    names = [say("party", each) for each in asked.parties]
+    names = [say("party", party) for party in asked.parties]
     parties = phrases.listing(names)
     if asked.required == 1:
         parties = " or ".join(names)
@@ -181,7 +184,7 @@ def _asking(operation: Operation, models: Vocabularies, within: str) -> Iterator
 
 def _values(kind: str, message: Any, model: Vocabulary) -> Iterator[Row]:
     if kind in _CHANGING:
-        yield from (_change(model, each) for each in message.changes)
+        yield from (_change(model, change) for change in message.changes)
     elif kind == "record":
         for batch in message.batches:
             values = (*batch.doubles, *batch.ints, *map(from_message, batch.values))
@@ -189,13 +192,14 @@ def _values(kind: str, message: Any, model: Vocabulary) -> Iterator[Row]:
                 yield _sample(model, batch.series, time_us, value)
     elif kind == "correct_samples":
         yield from (
-            _sample(model, message.series, each.time_us, from_message(getattr(each, how)))
-            for each in message.changes
-            if (how := each.WhichOneof("change")) not in (None, "withdraw")
+            _sample(model, message.series, change.time_us, from_message(getattr(change, how)))
+            for change in message.changes
+            if (how := change.WhichOneof("change")) not in (None, "withdraw")
         )
     elif kind in ("send_command", "raise_event") and message.HasField("value"):
         value = from_message(message.value)
-        exact, named = whole(PLAIN, "", value), model.argument(message.name, value)
+        exact = whole(PLAIN, "", value)
+        named = model.argument(message.name, value)
         is_plain = named in (exact, value) or not words.is_number(value)
         yield Row(model.name(message.name), exact if is_plain else f"{named} ({exact})")
     elif kind in _OWN_WORDS and (text := getattr(message, _OWN_WORDS[kind][0])):
@@ -206,7 +210,8 @@ def _values(kind: str, message: Any, model: Vocabulary) -> Iterator[Row]:
 
 
 def _change(model: Vocabulary, change: Change) -> Row:
-    key, how = path_of(change), change.WhichOneof("change")
+    key = path_of(change)
+    how = change.WhichOneof("change")
     if how not in ("set", "increment"):
         return Row(model.name(key), "removed")
     text = whole(model, key, from_message(getattr(change, how)))
@@ -223,8 +228,8 @@ def _sample(model: Vocabulary, series: str, time_us: int, value: CanonicalValue)
 def differences_of(simulation: Simulation, models: Vocabularies) -> Iterator[Row]:
     """Yields how twins would differ."""
     for twin_id, differences in simulation.differences.items():
-        for each in differences:
-            label, text = _difference(each, models.get(twin_id, PLAIN))
+        for difference in differences:
+            label, text = _difference(difference, models.get(twin_id, PLAIN))
             yield Row(f"{twin_id}: {label}", text)
 
 
@@ -239,7 +244,9 @@ def effects_of(simulation: Simulation) -> Iterator[Row]:
 
 
 def _difference(difference: Difference, model: Vocabulary) -> tuple[str, str]:
-    key, before, after = difference.key, difference.before, difference.after
+    key = difference.key
+    before = difference.before
+    after = difference.after
     section, _, path = key.partition("/")
     if section == "relationship":
         name, _, target = path.partition("/")
@@ -251,10 +258,8 @@ def _difference(difference: Difference, model: Vocabulary) -> tuple[str, str]:
         return model.name(path.partition("/")[0]), f"request {difference.kind.value}"
     if section not in ("reported", "desired") and isinstance(after, dict):  # a series
         key = f"telemetry/{path}"
-        before, after = (
-            before.get("value") if isinstance(before, dict) else None,
-            after.get("value"),
-        )
+        before = before.get("value") if isinstance(before, dict) else None
+        after = after.get("value")
     label = model.name(key) if path else key
     old, new = (whole(model, key, it) if path else words.value(it) for it in (before, after))
     if difference.kind is DifferenceKind.REMOVED:
@@ -314,20 +319,21 @@ def add_exact(
     with elements.details(title):
         _in_portions(
             operations,
-            lambda it: Tag("pre", text=json.dumps(as_json(it), ensure_ascii=False)),
+            lambda operation: Tag("pre", text=json.dumps(as_json(operation), ensure_ascii=False)),
         )
 
 
 def _in_portions[Item](
     items: Sequence[Item], add: Callable[[Item], object], *, is_folded: bool = False
 ) -> None:
-    box, count = elements.line(classes="rows"), 0
+    box = elements.line(classes="rows")
+    count = 0
 
     def extend(portion: int = _AT_ONCE) -> None:
         nonlocal count
         with box:
-            for each in items[count : count + portion]:
-                add(each)
+            for item in items[count : count + portion]:
+                add(item)
         count += portion
         if count < len(items):
             more.write(f"Show more: {len(items) - count:,} are not shown yet")

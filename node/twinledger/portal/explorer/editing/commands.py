@@ -99,7 +99,7 @@ def _outcome(view: View, twin_id: str, number: int) -> tuple[str, bool]:
 
 
 async def _open_outcome(visit: Visit, twin_id: str, name: str, result: Result) -> None:
-    number = next(each.version for each in result.receipt.events if each.subject == twin_id)
+    number = next(event.version for event in result.receipt.events if event.subject == twin_id)
 
     def draw(outcome: tuple[str, bool]) -> None:
         status.write(outcome[0])

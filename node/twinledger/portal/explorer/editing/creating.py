@@ -66,7 +66,9 @@ async def show(visit: Visit) -> None:
 
 def _form(visit: Visit, model: Vocabulary) -> None:
     paths = [path for path, part in model.parts.items() if part.kind == "property"]
-    shapes, locale, entries = Shapes(model), inputs.locale_of(visit), {}
+    shapes = Shapes(model)
+    locale = inputs.locale_of(visit)
+    entries = {}
     for number, path in enumerate(islice(paths, _PROPERTIES_MAX)):
         if shape := shapes.of_key(f"reported/{path}"):
             entries[path] = Entry(f"value{number}", shape, locale)
@@ -74,7 +76,8 @@ def _form(visit: Visit, model: Vocabulary) -> None:
     async def submit(fields: forms.Fields) -> None:
         if not (name := fields.get("name", "").strip()):
             raise inputs.missing("enter a name")
-        twin_id, label = escape_twin_id(name), fields.get("label", "").strip()
+        twin_id = escape_twin_id(name)
+        label = fields.get("label", "").strip()
         read = {path: entry.read(fields) for path, entry in entries.items()}
         values = {path: value for path, value in read.items() if value is not ABSENT}
         creation = operations.create_twin(twin_id, model=model.model or label, set=values)

@@ -79,7 +79,7 @@ class Entry:
             Leaf(f"{self.name}.{number}", keys, shape, _text(shape, value, self.locale.zone))
             for number, (keys, shape, value) in enumerate(_flat((), self.shape, self.drawn))
         ]
-        if sum(len(each.text) for each in leaves) > TEXT_MAX:
+        if sum(len(leaf.text) for leaf in leaves) > TEXT_MAX:
             raise LedgerError(Code.TOO_LARGE, f"{self.shape.label} is too long for a form")
         return leaves
 
@@ -94,7 +94,8 @@ class Entry:
             text = _with_plain_newlines(fields.get(leaf.name, leaf.text))
             if text != leaf.text:
                 value = self._value(leaf, text, _at(self.drawn, leaf.keys))
-                result, is_touched = _with(result, leaf.keys, value), True
+                result = _with(result, leaf.keys, value)
+                is_touched = True
         return result if is_touched else ABSENT
 
     def _value(self, leaf: Leaf, text: str, old: Maybe) -> Maybe:
@@ -197,7 +198,8 @@ def _parsed(shape: Shape, path: str, text: str, locale: Locale) -> CanonicalValu
 
 def _measure(text: str, shape: Shape, locale: Locale) -> tuple[CanonicalValue, str]:
     """Returns a number as the viewer's language writes it, and the unit that follows it."""
-    numeral, is_whole = numeral_of(text, ANY_UNIT), shape.kind in ("integer", "long")
+    numeral = numeral_of(text, ANY_UNIT)
+    is_whole = shape.kind in ("integer", "long")
     if not math.isfinite(read_number(text, ONLY_DOUBLES) or 0):
         raise _UnreadableError("is too large, or not a number", Code.NOT_FINITE)
     if numeral is None or (numeral.unit and not shape.unit):
@@ -207,7 +209,8 @@ def _measure(text: str, shape: Shape, locale: Locale) -> tuple[CanonicalValue, s
     is_decimal = locale.has_decimal_point and re.search(r"\.\d\d[1-9]$", numeral.digits)
     if readings[0] != readings[-1] and not is_decimal:
         rest = f"{numeral.exponent} {numeral.unit}".rstrip()
-        thousands, decimals = re.sub("[.,]", "", numeral.digits) + rest, f"{numeral.digits}0{rest}"
+        thousands = re.sub("[.,]", "", numeral.digits) + rest
+        decimals = f"{numeral.digits}0{rest}"
         may_be_decimal = numeral.unit or not is_whole
         advice = f"{thousands}, or {decimals} for decimals" if may_be_decimal else thousands
         raise _UnreadableError(f"may have thousands or decimals: write {advice}")

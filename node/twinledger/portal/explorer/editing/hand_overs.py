@@ -34,9 +34,11 @@ _PARTS: Final = {"with": "go with it", "without": "stay behind"}
 def _choices(view: View, twin_id: str, giver: str) -> tuple[str, dict[str, str], int]:
     """Returns a twin's owner, the members that can take it, and the number of its parts."""
     twin = twins.get(view.briefly(), twin_id)
-    others = [str(it.name) for it in consortium.current(view).members if it.name != giver]
-    parts = sum(each.name == CONTAINS for each in twin.outgoing)
-    return twin.owner, {each: each for each in others}, parts
+    others = [
+        str(member.name) for member in consortium.current(view).members if member.name != giver
+    ]
+    parts = sum(link.name == CONTAINS for link in twin.outgoing)
+    return twin.owner, {other: other for other in others}, parts
 
 
 def _time_field(visit: Visit, label: str, default: str) -> Entry:
@@ -58,7 +60,8 @@ async def open_form(visit: Visit, twin_id: str, giver: str) -> None:
     async def submit(fields: forms.Fields) -> None:
         if (receiver := fields.get("member", "")) not in members:
             raise inputs.missing("choose who takes it")
-        note, with_parts = forms.one_line(fields.get("reason", "")), fields.get("parts") == "with"
+        note = forms.one_line(fields.get("reason", ""))
+        with_parts = fields.get("parts") == "with"
         terms = _time(time, fields), note, with_parts if parts else None
         request = HandOverRequest(twin_id, receiver, *terms)
         if upload := await photo.read():
@@ -86,9 +89,11 @@ async def open_form(visit: Visit, twin_id: str, giver: str) -> None:
 
 
 async def _confirm(visit: Visit, request: HandOverRequest, photo: str = "") -> None:
-    title, verb = f"Hand {request.twin_id} over to {capital(request.receiver)}?", "Offer it"
+    title = f"Hand {request.twin_id} over to {capital(request.receiver)}?"
+    verb = "Offer it"
     if request.receiver == member_of(visit.identity):
-        title, verb = f"Take over {request.twin_id}?", "Take it over"
+        title = f"Take over {request.twin_id}?"
+        verb = "Take it over"
     await confirm(visit, title, custody.hand_over(visit.identity, request, photo), verb=verb)
 
 
@@ -107,11 +112,13 @@ async def _attach_first(
     await signer.draft(actor, custody.hand_over(actor.identity, request))  # or it leaves a file
     # A name of its own, since a version that others may read must not be replaced.
     path = f"{CUSTODY_FILES}/photo-{secrets.token_hex(4)}.{photo.media_type.partition('/')[2]}"
-    name, subjects = path.removeprefix(f"{FILE}/"), [f"member:{it}" for it in sorted(readers)]
+    name = path.removeprefix(f"{FILE}/")
+    subjects = [f"member:{it}" for it in sorted(readers)]
     action = attach(
         request.twin_id, photo.content, name=name, media_type=photo.media_type, readers=subjects
     )
-    title, details = "Attach the photo? (Step 1 of 2)", partial(closing.preview, photo)
+    title = "Attach the photo? (Step 1 of 2)"
+    details = partial(closing.preview, photo)
     await confirm(visit, title, action, verb="Attach it", then=then, details=details)
 
 
@@ -119,7 +126,8 @@ def open_report(visit: Visit, twin_id: str, custodian: str) -> None:
     """Opens the form in which the owner says that a custodian has lost a thing, or is silent."""
 
     async def submit(fields: forms.Fields) -> None:
-        fault, reason = fields.get("fault"), forms.one_line(fields.get("reason", ""))
+        fault = fields.get("fault")
+        reason = forms.one_line(fields.get("reason", ""))
         if not (fault and fault in faults and reason):
             raise inputs.missing("choose what happened, and give a reason")
         action = custody.report(twin_id, reason, lost=fault == "lost", at=_time(time, fields))

@@ -95,7 +95,7 @@ OPTIONS: Final = {
     "allow_commands": _Option("Let old readings command machines", "", _YES),
 }
 TAGS: Final = "Table of tags"
-_LABELS: Final = {key: each.label for key, each in OPTIONS.items()} | {"tags": TAGS}
+_LABELS: Final = {key: option.label for key, option in OPTIONS.items()} | {"tags": TAGS}
 _OF_ONE_COLUMN: Final = {"id", "quality", *(key for key in OPTIONS if key.endswith("_column"))}
 _MENTION: Final = re.compile(
     r"(\badd )?(?<![\w-])--([a-z-]+)(?: (?:COL|NAME|FILE|READER|TEXT|VALUE)\b(?!=))?"
@@ -109,8 +109,10 @@ def in_words(message: str) -> str:
 
     def label(match: re.Match[str]) -> str:
         nonlocal previous
-        key, has_value = match[2].replace("-", "_"), _BEFORE_A_VALUE.match(message, match.end())
-        is_repetition, previous = key == previous, key
+        key = match[2].replace("-", "_")
+        has_value = _BEFORE_A_VALUE.match(message, match.end())
+        is_repetition = key == previous
+        previous = key
         if key not in _LABELS:
             return match[0]
         if is_repetition and has_value and message[: match.start()].endswith((" or ", "such as ")):

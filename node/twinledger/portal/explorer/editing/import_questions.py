@@ -31,7 +31,11 @@ def add(
             _add_rows(inquiry.first_rows)
         with elements.line(classes="stack"):
             for number, question in enumerate(inquiry.questions[:_QUESTIONS_MAX]):
-                keys = [it for it in _typed_options(question) if it in OPTIONS and it not in drawn]
+                keys = [
+                    option
+                    for option in _typed_options(question)
+                    if option in OPTIONS and option not in drawn
+                ]
                 drawn += keys
                 with Tag("fieldset"):
                     text = in_words(question.problem if question.answers else question.text)
@@ -68,7 +72,8 @@ def chosen(
 
     The second list has those after the choice of another table than the one that they are about.
     """
-    valid, held = list[FileAnswer](), list[FileAnswer]()
+    valid = list[FileAnswer]()
+    held = list[FileAnswer]()
     given = valid
     for number, question in enumerate(questions):
         if answer := chosen_among(question.answers, texts, str(number)):
@@ -82,16 +87,19 @@ def chosen(
 def _typed_options(question: FileQuestion) -> Sequence[str]:
     """Returns the options whose own fields answer a question."""
     is_typed = not question.answers or question.answers[0].is_mere_blank
-    blanks = [key for each in question.answers if each.is_mere_blank for key in each.options]
+    blanks = [key for answer in question.answers if answer.is_mere_blank for key in answer.options]
     return question.options if is_typed else blanks
 
 
 def _add_answers(
     answers: Sequence[FileAnswer], name: str, held: Sequence[FileAnswer], form: str | None = None
 ) -> None:
-    if all(each.is_mere_blank for each in answers):
+    if all(file_answer.is_mere_blank for file_answer in answers):
         return
-    if kept := next((it for it in answers for a in held if it.options == a.options), None):
+    if kept := next(
+        (file_answer for file_answer in answers for a in held if file_answer.options == a.options),
+        None,
+    ):
         elements.note("You chose another table. Check that your answer holds for this one too.")
     for index, answer in enumerate(answers):
         with Tag("label", "tick"):
@@ -111,7 +119,7 @@ def _add_answers(
 def _add_fields(
     question: FileQuestion, keys: Sequence[str], texts: forms.Fields, columns: Sequence[str]
 ) -> None:
-    has_no_hint = all(each.is_mere_blank for each in question.answers[:1])
+    has_no_hint = all(answer.is_mere_blank for answer in question.answers[:1])
     if "zone" in keys and has_no_hint and not texts.get("zone"):
         zone = viewer_zone.current().key
         add_fields(keys, {**texts, "zone": zone}, columns)

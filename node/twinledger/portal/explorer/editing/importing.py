@@ -188,15 +188,20 @@ class _ImportPage:
         if self._is_busy:
             return
         offered = self._planned.plan.answers if self._planned else ()
-        choice, previous = import_questions.chosen_among(offered, texts), self._exact
+        choice = import_questions.chosen_among(offered, texts)
+        previous = self._exact
         self._forget()
         texts = dict(texts)
         with self._working(texts):
-            file, saved = await self._file.read(), await self._mapping.read()
+            file = await self._file.read()
+            saved = await self._mapping.read()
             if file is None:
                 raise inputs.missing("choose a file")
             if file is not self._last_file:
-                self._last_file, self._open, self._columns, choice = file, (), [], None
+                self._last_file = file
+                self._open = ()
+                self._columns = []
+                choice = None
                 self._undo_choices(texts)
             elif _subject(texts) != _subject(import_options.texts_of(previous.given())):
                 self._undo_choices(texts)
@@ -252,21 +257,22 @@ class _ImportPage:
         for key, text in self._from_choices.items():
             if texts.get(key, "").splitlines() == text.splitlines():
                 texts[key] = self._before_choices[key]
-        self._before_choices, self._from_choices = {}, {}
+        self._before_choices = {}
+        self._from_choices = {}
 
     def _draw_plan(self, planned: Planned, texts: forms.Fields, mapping: TableMapping) -> None:
         plan, obstacle = planned.plan, planned.obstacle
-        causes = [each.cause for each in (*plan.refusals, *plan.conflicts)]
+        causes = [problem.cause for problem in (*plan.refusals, *plan.conflicts)]
         deciding = _DECIDING.get(obstacle.code, []) if obstacle else []
         messages = (*causes, *plan.notes, *plan.warnings)
-        advised = [it for each in messages for it in advised_options(each)]
+        advised = [option for message in messages for option in advised_options(message)]
         is_listed = obstacle and obstacle.code in (Code.IMPORT_REFUSED, Code.IMPORT_CONFLICT)
         if obstacle and (options := advised_options(obstacle)) == ["on_conflict"]:
             is_listed, deciding = False, options  # it is about a building model as a whole
         self._draw_options(texts, [*advised, *deciding])
         answers = plan.answers if is_listed else ()
         with self._outcome, elements.card("The plan", classes="stack"):
-            _lines(str(plan).splitlines(), {it for it in plan.notes if it.startswith("  ")})
+            _lines(str(plan).splitlines(), {note for note in plan.notes if note.startswith("  ")})
             if obstacle and obstacle.code is Code.IMPORT_REFUSED and answers:
                 step = f"Choose below, or correct the file or the options. ({obstacle.code})"
                 elements.alarm(LedgerError(obstacle.code).message, step)
@@ -382,8 +388,8 @@ def _result(result: ImportResult, plan: ImportPlan) -> None:
                 count = plural(result.transactions, "transaction")
                 elements.link(count, f"/blocks/{result.height}")
             elements.text(".")
-        for each in result.firings:
-            elements.line(advice.in_browser(each.sentence(is_done=True)))
+        for firings in result.firings:
+            elements.line(advice.in_browser(firings.sentence(is_done=True)))
         if result.rejections:
             elements.alarm("The ledger rejected a part of it.")
             _lines([*map(str, result.rejections)])

@@ -66,8 +66,8 @@ def _add(shape: Shape, leaves: Iterator[Leaf]) -> None:
         Tag("legend", text=shape.label)
         if shape.description:
             elements.note(shape.description)
-        for each in shape.fields.values():
-            _add(each, leaves)
+        for field in shape.fields.values():
+            _add(field, leaves)
 
 
 def _add_leaf(leaf: Leaf) -> None:
@@ -95,7 +95,9 @@ class ValueInput:
         self, visit: Visit, label: str, shape: Shape | None, drawn: Maybe = ABSENT, kind: str = ""
     ) -> None:
         """`kind` is the type that is chosen at first, if not that of the `drawn` value."""
-        self._locale, self._label, self._drawn = locale_of(visit), label, drawn
+        self._locale = locale_of(visit)
+        self._label = label
+        self._drawn = drawn
         self._own_kind = "string" if drawn is ABSENT else shapes.kind_of(drawn)
         self._entry = Entry("value", shape or self._own_shape(), self._locale, drawn)
         self._entry.leaves()  # so that a value which is too long ends the whole form

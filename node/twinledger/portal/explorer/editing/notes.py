@@ -52,14 +52,15 @@ def audience_text(readers: Sequence[str]) -> str:
 
 def audiences_of(view: View, twin_id: str) -> dict[str, list[str]]:
     """Returns the choices of readers by their words. The first includes the twin's owner."""
-    own, owner = view.reader.member, view.twin(twin_id).owner
-    members = [each.name for each in consortium.current(view).members]
+    own = view.reader.member
+    owner = view.twin(twin_id).owner
+    members = [member.name for member in consortium.current(view).members]
     choices = {f"{own} and {owner}": [own, owner]} if owner != own else {}
     choices[f"Only {own}"] = [own]
-    choices |= {f"{own} and {each}": [own, each] for each in members if each != own}
+    choices |= {f"{own} and {member}": [own, member] for member in members if member != own}
     if len((own, owner)) < len(members) <= READERS_MAX:
         choices["All members"] = members
-    return {label: [f"member:{each}" for each in names] for label, names in choices.items()}
+    return {label: [f"member:{name}" for name in names] for label, names in choices.items()}
 
 
 class Note(NamedTuple):
@@ -86,7 +87,7 @@ class NoteFields:
         self._audiences = audiences
         forms.text_area(label, "note", maxlength=CHARACTERS_MAX)
         self.photo = FileField(visit, "Photo", accept="image/*")
-        options = {each: each for each in audiences}
+        options = {audience: audience for audience in audiences}
         forms.select("Who can read it", "readers", options, next(iter(options)))
         elements.note("Other members see only that you added something, and when.")
 

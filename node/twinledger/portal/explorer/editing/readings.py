@@ -77,7 +77,8 @@ def _draw(visit: Visit, twin_id: str, key: str, model: Vocabulary, page: Page[Sa
     elif not page.items:
         elements.empty("There are no readings from that time on.")
     for sample in page.items:
-        when, text = words.moment(sample.time_us, seconds=True), _text(model, key, sample)
+        when = words.moment(sample.time_us, seconds=True)
+        text = _text(model, key, sample)
         with elements.line(classes="entry"):
             with elements.line(classes="grows"):
                 elements.line(text, "value")
@@ -89,7 +90,8 @@ def _draw(visit: Visit, twin_id: str, key: str, model: Vocabulary, page: Page[Sa
 async def _open_form(
     visit: Visit, twin_id: str, key: str, model: Vocabulary, sample: Sample
 ) -> None:
-    when, shapes = words.moment(sample.time_us, seconds=True), Shapes(model)
+    when = words.moment(sample.time_us, seconds=True)
+    shapes = Shapes(model)
     shape = shapes.of_key(key) or shapes.of_value(sample.value, model.name(key))
     entry = Entry("value", replace(shape, unit=sample.unit), inputs.locale_of(visit), sample.value)
     is_private = bool(sample.segment_height)
@@ -107,7 +109,8 @@ async def _open_form(
         action = replace(action, consent=consent)
         verb = "Withdraw" if is_withdrawn else "Correct"
         rows = [wording.Row(f"Recorded for {when}", _text(model, key, sample))]
-        details, title = partial(wording.add_rows, rows), f"{verb} a reading of {twin_id}?"
+        details = partial(wording.add_rows, rows)
+        title = f"{verb} a reading of {twin_id}?"
         await confirm(visit, title, action, verb=verb, details=details, is_private=is_private)
 
     with forms.dialog(visit, f"Correct a reading of {twin_id}"):

@@ -24,7 +24,7 @@ class Rights(NamedTuple):
 
     def allow_some(self, permission: Permission, *tops: str) -> bool:
         """Returns whether a permission holds anywhere at or below a path such as `reported`."""
-        below = (each for each in self.decisions if each.partition("/")[0] in tops)
+        below = (decision for decision in self.decisions if decision.partition("/")[0] in tops)
         return any(self.allow(permission, each) for each in (*tops, *below))
 
 

@@ -124,7 +124,8 @@ class Shapes:
         return plain(kind_of(value), label)
 
     def _of_quantity(self, model: Model, quantity: Quantity, label: str) -> Shape:
-        name, unit = quantity.schema.standard, printable(quantity.unit, _NAME_MAX)
+        name = quantity.schema.standard
+        unit = printable(quantity.unit, _NAME_MAX)
         if quantity.schema.HasField("complex"):
             return self._of_complex(model, model.schemas[quantity.schema.complex], label)
         if name in _SCALARS or name == "duration":
@@ -164,7 +165,7 @@ def _example(model: Model, schema: ComplexSchema, depth: int) -> object:
         case "array":
             return [of(schema.array)]
         case "enum":
-            return next((from_message(each.value) for each in schema.enum.values), "…")
+            return next((from_message(value.value) for value in schema.enum.values), "…")
         case "map":
             return {"name": of(schema.map.schema)}
     return {each.name: of(each.quantity.schema) for each in schema.object.fields[:2]}

@@ -38,9 +38,13 @@ def buttons(visit: Visit, twin_id: str, model: Vocabulary, allowed: Rights) -> N
 
 def value_button(visit: Visit, twin_id: str, model: Vocabulary, allowed: Rights, key: str) -> None:
     """Adds Change to a property, or Correct to a series, for somebody who may do that."""
-    label, permission, open_form = "Change", Permission.WRITE, values.open_change
+    label = "Change"
+    permission = Permission.WRITE
+    open_form = values.open_change
     if is_series(key):
-        label, permission, open_form = "Correct", Permission.CORRECT, readings.open_list
+        label = "Correct"
+        permission = Permission.CORRECT
+        open_form = readings.open_list
     if allowed.allow(permission, key):
         action = partial(open_form, visit, twin_id, key)
         elements.button(label, action, "button edit", aria_label=f"{label} {model.name(key)}")
@@ -48,7 +52,11 @@ def value_button(visit: Visit, twin_id: str, model: Vocabulary, allowed: Rights,
 
 def _other_members(view: View, twin_id: str) -> dict[str, str]:
     owner = view.twin(twin_id).owner
-    return {it.name: it.name for it in consortium.current(view).members if it.name != owner}
+    return {
+        member.name: member.name
+        for member in consortium.current(view).members
+        if member.name != owner
+    }
 
 
 def _may_keep(view: View, twin_id: str) -> bool:
@@ -58,7 +66,8 @@ def _may_keep(view: View, twin_id: str) -> bool:
 
 async def _open_transfer(visit: Visit, twin_id: str) -> None:
     async def submit(fields: forms.Fields) -> None:
-        member, reason = fields.get("member", ""), forms.one_line(fields.get("reason", ""))
+        member = fields.get("member", "")
+        reason = forms.one_line(fields.get("reason", ""))
         if member not in members or not reason:
             raise inputs.missing("choose the new owner, and give a reason")
         sale = transfer(twin_id, member, keep_custody=fields.get("thing") == "stays")

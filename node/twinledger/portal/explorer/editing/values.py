@@ -74,7 +74,7 @@ def _mark(twin: TwinDetail, key: str) -> frozenset[object]:
 async def _stored(visit: Visit, twin: TwinDetail, key: str) -> Stored:
     public = {held.key: held.value for held in twin.properties}
     mark = _mark(twin, key)
-    private = next((each for each in twin.contents if each.path == key), None)
+    private = next((content for content in twin.contents if content.path == key), None)
     if private is None or (private.erased and key in public):
         return Stored(public.get(key, ABSENT), None, mark)
     (opened,) = await contents.open_all(visit.mirror, visit.identity, [private])
@@ -115,16 +115,16 @@ async def open_addition(visit: Visit, twin_id: str) -> None:
 def _audiences(view: View, twin: TwinDetail) -> dict[str, Privacy]:
     """Returns the choices of who gets a new reading, by their words. The first is the default."""
     has_private = twin.contents or twin.private_series
-    current = ((it.key, it.bindings[-1]) for it in bindings.of_twin(view, twin.id))
+    current = ((bound.key, bound.bindings[-1]) for bound in bindings.of_twin(view, twin.id))
     known = {
-        Privacy(it.standing_readers, it.keep_days): words.key(key)
-        for key, it in current
-        if not (it.erased or it.sold)
+        Privacy(binding.standing_readers, binding.keep_days): words.key(key)
+        for key, binding in current
+        if not (binding.erased or binding.sold)
     }
     members = audiences_of(view, twin.id).values()
     private = {
-        **{f"Private, like {name}": each for each, name in known.items()},
-        **{f"Private: {reader_names(each)}": Privacy.of(each, None) for each in members},
+        **{f"Private, like {name}": privacy for privacy, name in known.items()},
+        **{f"Private: {reader_names(member)}": Privacy.of(member, None) for member in members},
     }
     if find_default(view.state, twin.owner, twin.model):
         return {"Private, as set for its model": AS_BOUND, **private}
@@ -134,8 +134,14 @@ def _audiences(view: View, twin: TwinDetail) -> dict[str, Privacy]:
 
 def _addable(twin: TwinDetail, model: Vocabulary) -> list[str]:
     """Returns the keys of the model that are not set, and those of all series."""
-    taken = [*(each.key for each in twin.properties), *(each.path for each in twin.contents)]
-    series = [*(it.key for it in twin.private_series), *(it.last.key for it in twin.series)]
+    taken = [
+        *(value.key for value in twin.properties),
+        *(content.path for content in twin.contents),
+    ]
+    series = [
+        *(private_series.key for private_series in twin.private_series),
+        *(summary.last.key for summary in twin.series),
+    ]
     keys = [] if model.parts else [*dict.fromkeys(series)]
     for path, part in model.parts.items():
         if part.kind == "telemetry":
@@ -160,11 +166,16 @@ class _ValueForm:
         stored: Stored,
         audiences: Mapping[str, Privacy],
     ) -> None:
-        self._visit, self._id, self._model = visit, twin.id, model
-        self._key, self._drawn, self._seen = key, stored, {key: stored}
+        self._visit = visit
+        self._id = twin.id
+        self._model = model
+        self._key = key
+        self._drawn = stored
+        self._seen = {key: stored}
         self._twin, self._audiences = twin, audiences
         self._has_private = bool(twin.contents or twin.private_series)
-        shapes, label = Shapes(model), "Its value" if key in _SECTIONS else model.name(key)
+        shapes = Shapes(model)
+        label = "Its value" if key in _SECTIONS else model.name(key)
         shape = shapes.of_key(key)
         if shape is None and is_series(key) and key in twin.values:
             shape = shapes.of_value(twin.values[key].value, label)
@@ -188,12 +199,12 @@ class _ValueForm:
                 elements.button("Remove this value…", self._remove)
 
     def _add_audience(self, twin: TwinDetail) -> None:
-        private = next((it for it in twin.private_series if it.key == self._key), None)
+        private = next((series for series in twin.private_series if series.key == self._key), None)
         if private:
             stays = "It stays private. The next step names its readers."
             elements.line("It was erased." if private.erased else stays)
         elif self._audiences:
-            options = {each: each for each in self._audiences}
+            options = {audience: audience for audience in self._audiences}
             if self._key in twin.values:
                 elements.line("This series is public so far.")
             elif options.pop(_AS_SET, None):  # nothing is set for a new series

@@ -54,7 +54,7 @@ class Rates:
         with elements.card(classes="rates"):
             with elements.line(classes="card-head"):
                 self._title = elements.Tag("h2")
-                titles = {key: each.title for key, each in _SCALES.items()}
+                titles = {key: scale.title for key, scale in _SCALES.items()}
                 elements.chips("Period", titles, self._scale, self._choose)
             self._chart = TimeChart("The ledger's activity over time", bars=True)
             self._region = Region("the rates", self._load, self._draw, "")
@@ -69,12 +69,15 @@ class Rates:
 
     def _draw(self, answer: _Activity) -> None:
         scale, until_us, rates = answer
-        title, figures = "Blocks", [each.blocks for each in rates]
-        if any(each.samples for each in rates):
-            title, figures = "Readings", [each.samples or 0 for each in rates]
-        elif any(each.transactions for each in rates):
-            title, figures = "Transactions", [each.transactions or 0 for each in rates]
+        title = "Blocks"
+        figures = [rate.blocks for rate in rates]
+        if any(rate.samples for rate in rates):
+            title = "Readings"
+            figures = [rate.samples or 0 for rate in rates]
+        elif any(rate.transactions for rate in rates):
+            title = "Transactions"
+            figures = [rate.transactions or 0 for rate in rates]
         self._title.write(f"{title} {scale.per}, until {words.moment(until_us)}")
-        bars = list(zip((each.from_us for each in rates), figures, strict=True))
+        bars = list(zip((rate.from_us for rate in rates), figures, strict=True))
         first = next((index for index, figure in enumerate(figures) if figure), 0)
         self._chart.show(bars[min(first, len(bars) - _BARS_MIN) :])

@@ -65,7 +65,8 @@ def _blocks(visit: Visit, page: Page[BlockSummary]) -> None:
 
 async def show_block(visit: Visit) -> None:
     """Fills the page of one block."""
-    height, after = visit.number("height") or 0, visit.parameter("after") or None
+    height = visit.number("height") or 0
+    after = visit.parameter("after") or None
     block = await visit.ask(chain.block, height)
     made = f"Made on {words.moment(block.time_us, seconds=True)}."
     heading = frame.heading(f"Block {height:,}", made, above="Blocks")
@@ -97,7 +98,8 @@ def signatures_text(block: BlockSummary, head: tuple[int, tuple[str, ...]] | Non
     """Says who signed which block. Those who signed a later one may have joined after this one."""
     if head is None:
         return f"This block or a later one is signed by {phrases.listing(block.certified_by)}."
-    height, signers = head[0], phrases.listing(head[1])
+    height = head[0]
+    signers = phrases.listing(head[1])
     if height == block.height:
         return f"Signed by {signers}."
     return f"The later block {height:,} is signed by {signers}. Its hash covers this block."
@@ -125,14 +127,14 @@ def _transactions(
         if not page.items:
             reason = "The nodes make such a block when they choose a leader or change their set."
             elements.empty("This block is empty.", reason if block.height else "It is the first.")
-        for each in page.items:
+        for item in page.items:
             with elements.line(classes="entry"):
                 with elements.line(classes="grows"):
-                    _listed(each, judged[each.index])
-                if each.outcome in _NO_EFFECT:
-                    elements.badge(_NO_EFFECT[each.outcome], "attention")
-                if each.outcome is not Outcome.NOT_CONSUMED:
-                    elements.link("Open", f"/transactions/{each.transaction_id.hex()}", "button")
+                    _listed(item, judged[item.index])
+                if item.outcome in _NO_EFFECT:
+                    elements.badge(_NO_EFFECT[item.outcome], "attention")
+                if item.outcome is not Outcome.NOT_CONSUMED:
+                    elements.link("Open", f"/transactions/{item.transaction_id.hex()}", "button")
     sentences.more(visit, page.next, "More", "First page")
 
 
@@ -208,19 +210,19 @@ async def _approvals(visit: Visit, transaction: Transaction) -> None:
     """Adds the approvals that it set off, with their first readable updates."""
     if not transaction.approval_attempts:
         return
-    first = next(n for n, each in enumerate(transaction.events) if each.kind in APPROVAL_KINDS)
+    first = next(n for n, event in enumerate(transaction.events) if event.kind in APPROVAL_KINDS)
     effects = await visit.ask(_updates, transaction, range(first, first + _PAGE))
-    is_cut = any(each.effect for each in transaction.events[first + _PAGE :])
+    is_cut = any(event.effect for event in transaction.events[first + _PAGE :])
     with elements.card("What its approval set off"):
         for attempt in transaction.approval_attempts:
             with elements.line(classes="entry"), elements.line(classes="grows"):
                 _attempt(attempt)
                 if not attempt.executed:
                     elements.note(sentences.deferral(attempt))
-                for each in effects.values():
-                    if each.entry.update.approval == attempt.approval:
+                for effect in effects.values():
+                    if effect.entry.update.approval == attempt.approval:
                         with elements.line():
-                            sentences.summary(each)
+                            sentences.summary(effect)
         if is_cut:
             elements.line("An approval's own page lists all its changes.", "entry note")
 
@@ -244,11 +246,14 @@ async def _consequences(visit: Visit, transaction_id: bytes) -> None:
 def _updates(view: View, transaction: Transaction, indexes: range) -> dict[int, updates.Update]:
     """Returns the readable updates among some operations, by their index."""
     entries = history.of_transaction(view, transaction.height, transaction.index, indexes)
-    return {each.entry.update.operation_index: each for each in updates.described(view, entries)}
+    return {
+        update.entry.update.operation_index: update for update in updates.described(view, entries)
+    }
 
 
 async def _operations(visit: Visit, transaction: Transaction) -> None:
-    first, total = visit.number("from") or 0, len(transaction.sentences)
+    first = visit.number("from") or 0
+    total = len(transaction.sentences)
     indexes = range(first, min(total, first + _PAGE))
     by_index = await visit.ask(_updates, transaction, indexes)
     with elements.card(plural(total, "change")):

@@ -85,7 +85,7 @@ class _Choice(NamedTuple):
 
     @property
     def converts(self) -> bool:
-        return all(conversion(each, self.units[0]) for each in self.units)
+        return all(conversion(unit, self.units[0]) for unit in self.units)
 
     @property
     def is_rate(self) -> bool:
@@ -137,20 +137,21 @@ class _Answer(NamedTuple):
 
 def _comparable(view: View, where: Filter, held: Sequence[Quantity]) -> list[_Choice]:
     """Returns the numbers among what a filter's twins hold, series first, without enums."""
-    wanted, result = model_scope.wanted(view, where), []
+    wanted = model_scope.wanted(view, where)
+    result = []
     used = [model for model, _ in facets.twins_by_model(view) if wanted is None or model in wanted]
     models = [vocabulary.of_model(view, each) for each in used[: facets.MODELS_EXAMINED]]
-    for key in (each.key for each in held if each.numeric):
+    for key in (quantity.key for quantity in held if quantity.numeric):
         named = tuple(dict.fromkeys(unit for each in models if (unit := each.unit(key))))
         if named or not any(each.is_enum(key) for each in models):
             names = {each.name(key) for each in models} - {words.key(key)}
             result.append(_Choice(key, names.pop() if len(names) == 1 else words.key(key), named))
-    return sorted(result, key=lambda each: (not is_series(each.key), each.key))
+    return sorted(result, key=lambda choice: (not is_series(choice.key), choice.key))
 
 
 def _usual_quantity(quantities: Sequence[_Choice]) -> _Choice:
     """Prefers one whose units convert, and then a rate."""
-    return max(quantities, key=lambda each: (each.converts, each.is_rate))
+    return max(quantities, key=lambda choice: (choice.converts, choice.is_rate))
 
 
 def key_named(path: str, keys: Sequence[str]) -> str | None:
@@ -187,12 +188,10 @@ def usual_period(view: View, key: str, where: Filter, zone: tzinfo) -> tuple[str
 
 async def _query(visit: Visit, quantities: list[_Choice]) -> _Query:
     """Reads the address. A choice that does not fit the others gives way to one that does."""
-    path, order, unit = (
-        visit.parameter("of"),
-        visit.parameter("by", _AMOUNT),
-        visit.parameter("unit"),
-    )
-    by_key = {each.key: each for each in quantities}
+    path = visit.parameter("of")
+    order = visit.parameter("by", _AMOUNT)
+    unit = visit.parameter("unit")
+    by_key = {choice.key: choice for choice in quantities}
     key = key_named(path, [*by_key])
     quantity = by_key[key] if key else _usual_quantity(quantities)
     if path and not key:
@@ -203,15 +202,17 @@ async def _query(visit: Visit, quantities: list[_Choice]) -> _Query:
         order = Statistic.MEAN
     unit = unit if unit in quantity.units else ""
     stated = visit.parameter("counter_kind") if order == Statistic.INCREASE else ""
-    kind = next((each for each in CounterKind if each == stated), None)
+    kind = next((counter_kind for counter_kind in CounterKind if counter_kind == stated), None)
     return _Query(quantity, order, unit, *await _period(visit, quantity.key), kind, holding)
 
 
 async def _period(visit: Visit, key: str) -> tuple[str, int, int]:
-    period, zone = visit.parameter("period"), viewer_zone.current()
+    period = visit.parameter("period")
+    zone = viewer_zone.current()
     if period in _PERIODS:
         return period, *bounds_us(period, words.now_us(), zone)
-    from_us, to_us = bound_us(visit, "from"), bound_us(visit, "to")
+    from_us = bound_us(visit, "from")
+    to_us = bound_us(visit, "to")
     if from_us is not None and to_us is not None:
         return _CUSTOM, from_us, to_us
     usual = await visit.ask(usual_period, key, filters.parse(twins.chosen_terms(visit)), zone)
@@ -243,7 +244,7 @@ async def show(visit: Visit) -> None:
 
     async def load() -> _Answer:
         answer = await _rank(visit, query)
-        await visit.reload_after_loss((each.id, each.key) for each in answer.ranked)
+        await visit.reload_after_loss((twin.id, twin.key) for twin in answer.ranked)
         return answer
 
     await Region("the comparison", load, lambda each: _draw(visit, query, each)).reload()
@@ -251,7 +252,7 @@ async def show(visit: Visit) -> None:
 
 def _choices(visit: Visit, query: _Query, quantities: list[_Choice], members: list[str]) -> None:
     quantity = query.quantity
-    elements.choice("Value", "of", {each.key: each.name for each in quantities}, quantity.key)
+    elements.choice("Value", "of", {choice.key: choice.name for choice in quantities}, quantity.key)
     periods = {key: each[0] for key, each in _PERIODS.items()} | {_CUSTOM: "From … to …"}
     elements.choice("Period", "period", periods, query.period)
     holding_field.add(visit, members)
@@ -261,7 +262,7 @@ def _choices(visit: Visit, query: _Query, quantities: list[_Choice], members: li
     if query.order == Statistic.INCREASE:
         elements.choice("Kind of counter", "counter_kind", _COUNTER_KINDS, query.counter_kind or "")
     if len(quantity.units) > 1:
-        symbols = {each: units.symbol(each) or each for each in quantity.units}
+        symbols = {unit: units.symbol(unit) or unit for unit in quantity.units}
         elements.choice("Unit", "unit", {"": "Most used", **symbols}, query.unit)
     if visit.parameter("q"):
         elements.field("Search", "q", visit.parameter("q"), "search")
@@ -286,18 +287,22 @@ async def _rank(visit: Visit, query: _Query) -> _Answer:
         unit=query.unit,
         counter_kind=query.counter_kind,
     )
-    ranked, plot = list(answer.twins), None
+    ranked = list(answer.twins)
+    plot = None
     if query.order == _AMOUNT:
         ranked = sorted(ranked, key=lambda twin: -query.figure(twin)[0])[:_LISTED]
     if len({each.unit for each in answer.twins}) == 1:  # else some have none, and nobody wins
-        first, from_us, to_us = ranked[0], query.from_us, query.to_us
+        first = ranked[0]
+        from_us = query.from_us
+        to_us = query.to_us
         plot = await visit.ask(plots.plot, first.id, first.key, from_us=from_us, to_us=to_us)
     return _Answer(answer, ranked, plot)
 
 
 def doubts(plot: Plot, *, of_amount: bool) -> list[str]:
     """Returns the reasons why a figure that comes from these readings may mislead."""
-    texts, count = [], sum(each.count for each in plot.chart.buckets)
+    texts = []
+    count = sum(bucket.count for bucket in plot.chart.buckets)
     if plot.irregular:
         some = f"{'' if plot.examined else 'At least '}{plot.irregular:,} of its readings"
         texts.append(f"{some} came out of order, or for a time that had a value.")
@@ -339,7 +344,8 @@ def _draw(visit: Visit, query: _Query, loaded: _Answer) -> None:
 
 
 def _footnote(visit: Visit, query: _Query, answer: Ranking, ranked: list[RankedTwin]) -> None:
-    name, noun = query.quantity.name, "row" if answer.members else "twin"
+    name = query.quantity.name
+    noun = "row" if answer.members else "twin"
     with elements.note(f"{len(ranked):,} of {plural(answer.total, noun)}. "):
         for text in unranked.other_kinds_warning(answer, name):
             elements.text(f"{text} ")
@@ -359,7 +365,8 @@ def _footnote(visit: Visit, query: _Query, answer: Ranking, ranked: list[RankedT
 
 
 def _in_whole_hours(visit: Visit, query: _Query) -> str:
-    start, end = query.from_us // HOUR_US * HOUR_US, -(-query.to_us // HOUR_US) * HOUR_US
+    start = query.from_us // HOUR_US * HOUR_US
+    end = -(-query.to_us // HOUR_US) * HOUR_US
     bounds = {"from": words.time_parameter(start), "to": words.time_parameter(end)}
     return visit.address(period=_CUSTOM, **bounds)
 
@@ -410,7 +417,7 @@ def _first(visit: Visit, query: _Query, ranked: list[RankedTwin], total: int, pl
     """Adds the answer in one sentence, and the doubts about it."""
     twin, *others = ranked
     best = query.figure(twin)[0]
-    tied = [each.id for each in others if math.isclose(query.figure(each)[0], best)]
+    tied = [other.id for other in others if math.isclose(query.figure(other)[0], best)]
     tied = [each for each in tied if each != twin.id]
     name = query.quantity.name
     lead = {
@@ -450,22 +457,28 @@ def _members(query: _Query, answer: Ranking) -> None:
     """Adds the figures of each custodian or owner, over all twins."""
     orders = [*dict.fromkeys((query.statistic, Statistic.MEAN, Statistic.MIN, Statistic.MAX))]
     is_lowest = query.order == Statistic.MIN
-    headings = (str(query.holding.group_by).title(), *(_ORDERS[each] for each in orders), "Twins")
+    headings = (
+        str(query.holding.group_by).title(),
+        *(_ORDERS[statistic] for statistic in orders),
+        "Twins",
+    )
     last = f"{_ORDERS[Statistic.MIN if is_lowest else Statistic.MAX]} in"
     with elements.card(), elements.table((*headings, last), range(1, len(headings))) as cell:
-        for each in answer.members:
-            cell().classes("name").write(each.member)
+        for member in answer.members:
+            cell().classes("name").write(member.member)
             for order in orders:
-                text = words.value(getattr(each, order) or 0, answer.unit)
+                text = words.value(getattr(member, order) or 0, answer.unit)
                 cell().classes("value" if order == query.order else "quiet").write(text)
-            cell().classes("quiet").write(f"{each.twins:,}")
+            cell().classes("quiet").write(f"{member.twins:,}")
             with cell():
-                elements.twin_link(each.min_twin if is_lowest else each.max_twin)
+                elements.twin_link(member.min_twin if is_lowest else member.max_twin)
 
 
 def _table(visit: Visit, query: _Query, ranked: list[RankedTwin]) -> None:
     others = [
-        each for each in (Statistic.MEAN, Statistic.MIN, Statistic.MAX) if each != query.order
+        statistic
+        for statistic in (Statistic.MEAN, Statistic.MIN, Statistic.MAX)
+        if statistic != query.order
     ]
     headings = ("Twin", _ORDERS[query.order], "", *map(_ORDERS.__getitem__, others))
     largest = max(abs(query.figure(twin)[0]) for twin in ranked) or 1

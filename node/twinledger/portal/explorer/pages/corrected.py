@@ -47,18 +47,18 @@ def sentence(change: CorrectedSample, model: Vocabulary) -> str:
 
 def notes(changes: Sequence[CorrectedSample], count: int, model: Vocabulary) -> None:
     """Adds a line for each of the first changes, of `count` in all."""
-    for each in changes[:LISTED_MAX]:
-        elements.line(sentence(each, model), "note attention")
+    for change in changes[:LISTED_MAX]:
+        elements.line(sentence(change, model), "note attention")
     elements.rest(count - LISTED_MAX, "note attention")
 
 
 def of_firing(firing: ExplainedFiring, model: Vocabulary) -> None:
     """Adds the corrections of a firing's cause, first those of readings that the rule read."""
-    ranked = sorted(firing.corrected, key=lambda each: not each.was_read)
-    for each in ranked[:LISTED_MAX]:
+    ranked = sorted(firing.corrected, key=lambda corrected_cause: not corrected_cause.was_read)
+    for cause in ranked[:LISTED_MAX]:
         other = "a later" if firing.edition == 1 else "another"
-        unread = "" if each.was_read else f" (the rule read {other} reading)"
-        elements.line(sentence(each.correction, model) + unread)
+        unread = "" if cause.was_read else f" (the rule read {other} reading)"
+        elements.line(sentence(cause.correction, model) + unread)
     elements.rest(firing.corrections - LISTED_MAX, "")
 
 
@@ -75,7 +75,7 @@ def of_alarm(view: View, twin_id: str, version: int) -> str:
     """Returns a sentence if the reading that raised an alarm was corrected; else an empty text."""
     firing = corrected_firing(view, twin_id, version)
     causes = firing.corrected if firing else ()
-    read = next((each.correction for each in causes if each.was_read), None)
+    read = next((cause.correction for cause in causes if cause.was_read), None)
     if firing is None or read is None:
         return ""
     model = vocabulary.of_model(view, history.model_at(view, firing.twin_id, height=firing.height))
@@ -88,7 +88,7 @@ def banner(answer: tuple[ExplainedFiring, Vocabulary] | None) -> None:
         return
     firing, model = answer
     headline = "Opened after a batch of readings of which some were corrected"
-    if read := next((each.correction for each in firing.corrected if each.was_read), None):
+    if read := next((cause.correction for cause in firing.corrected if cause.was_read), None):
         headline = f"Opened because of a reading that was corrected: {values(read, model)}"
     with Tag("div", "alarm attention", role="alert"):
         elements.line(headline, "name")

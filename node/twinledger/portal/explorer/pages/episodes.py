@@ -25,9 +25,12 @@ def address(rule: str, twin_id: str = "") -> str:
 
 async def show(visit: Visit) -> None:
     """Fills the page. Parameters choose a `twin`, and a period `from` and `to`."""
-    rule, twin_id = "{member}/{rule}".format_map(visit.request.path_params), visit.twin() or None
-    from_us, to_us = bound_us(visit, "from"), bound_us(visit, "to")
-    after, period = visit.parameter("after") or None, {"from_us": from_us, "to_us": to_us}
+    rule = "{member}/{rule}".format_map(visit.request.path_params)
+    twin_id = visit.twin() or None
+    from_us = bound_us(visit, "from")
+    to_us = bound_us(visit, "to")
+    after = visit.parameter("after") or None
+    period = {"from_us": from_us, "to_us": to_us}
     holding = holding_field.chosen(visit)
     frame.heading(
         f"Time out of range of {twin_id}" if twin_id else "Time out of range",
@@ -81,11 +84,11 @@ def _draw(visit: Visit, total: Exposure, spells: Page[Spell] | None) -> None:
 def _members(total: Exposure) -> None:
     headings = ("Member", "Minutes", "Twins affected", "Remarks")
     with elements.card(), elements.table(headings, numeric=(1, 2)) as cell:
-        for it in total.members:
-            cell().classes("name").write(it.member)
-            cell().classes("value").write(alarm_sentences.minutes(it.held_us))
-            cell().write(f"{it.affected:,} of {it.twins:,}")
-            cell().classes("wraps").write(it.remarks)
+        for member in total.members:
+            cell().classes("name").write(member.member)
+            cell().classes("value").write(alarm_sentences.minutes(member.held_us))
+            cell().write(f"{member.affected:,} of {member.twins:,}")
+            cell().classes("wraps").write(member.remarks)
 
 
 def _twins(visit: Visit, total: Exposure) -> None:
@@ -93,12 +96,12 @@ def _twins(visit: Visit, total: Exposure) -> None:
         return
     headings = ("Twin", "Minutes", "Episodes", "Remarks")
     with elements.card(), elements.table(headings, numeric=(1, 2)) as cell:
-        for it in total.items:
+        for item in total.items:
             with cell(), elements.line():
-                elements.link(it.twin_id, visit.address(twin=it.twin_id, after=None), "name")
-                if it.member:
-                    elements.text(f" with {it.member}", "quiet")
-            for text in (alarm_sentences.minutes(it.held_us), f"{it.episodes:,}", it.remarks):
+                elements.link(item.twin_id, visit.address(twin=item.twin_id, after=None), "name")
+                if item.member:
+                    elements.text(f" with {item.member}", "quiet")
+            for text in (alarm_sentences.minutes(item.held_us), f"{item.episodes:,}", item.remarks):
                 cell().write(text)
 
 
@@ -108,8 +111,8 @@ def _spells(spells: Page[Spell]) -> None:
         elements.card("Episodes", f"the newest first, times in {viewer_zone.name()}"),
         elements.table(headings, numeric=(2, 3)) as cell,
     ):
-        for it in spells.items:
-            texts = [words.moment(each) if each else "" for each in (it.start_us, it.end_us)]
-            texts += ["" if it.not_checked else alarm_sentences.minutes(it.held_us)]
-            for text in (*texts, alarm_sentences.peak(it), alarm_sentences.remarks(it)):
+        for spell in spells.items:
+            texts = [words.moment(each) if each else "" for each in (spell.start_us, spell.end_us)]
+            texts += ["" if spell.not_checked else alarm_sentences.minutes(spell.held_us)]
+            for text in (*texts, alarm_sentences.peak(spell), alarm_sentences.remarks(spell)):
                 cell().write(text)

@@ -83,7 +83,7 @@ async def _open(visit: Visit, twin_id: str) -> None:
 
 def _alarm_fields(alarms: Sequence[str]) -> None:
     elements.note("Who had it during an alarm: with the rule, the readings and the hand-overs.")
-    forms.select("Alarm", "alarm", {each: path_name(each) for each in alarms}, alarms[0])
+    forms.select("Alarm", "alarm", {alarm: path_name(alarm) for alarm in alarms}, alarms[0])
     with elements.details("Choose its period yourself", "stack"):
         zone = viewer_zone.name()
         elements.field(f"Beginning, {zone}", "since", "", "datetime-local")
@@ -150,7 +150,8 @@ def _disclosure(window: Dialog, case: Case) -> None:
 
 
 def _download(visit: Visit, case: Case, back: Callable[[], None]) -> None:
-    name, chain_id = file_name(case.file_stem, "proof"), case.proof.proven.chain_id.hex()
+    name = file_name(case.file_stem, "proof")
+    chain_id = case.proof.proven.chain_id.hex()
     with elements.line(classes="beside decision"):
         size = f"{-(-len(case.proof.raw) // 1_000):,} KB"
         save = partial(visit.download, case.proof.raw, name)

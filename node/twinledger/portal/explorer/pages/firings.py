@@ -45,12 +45,15 @@ def described(view: View, firings: tuple[ExplainedFiring, ...]) -> list[Listed]:
     """Returns firings with the words of the models that their twins had then."""
     explained = []
     for firing in firings:
-        named = {firing.twin_id, *(each.update.twin_id for each in firing.effects[:_EFFECTS_MAX])}
+        named = {
+            firing.twin_id,
+            *(effect.update.twin_id for effect in firing.effects[:_EFFECTS_MAX]),
+        }
         models = {
             each: vocabulary.of_model(view, history.model_at(view, each, height=firing.height))
             for each in named
         }
-        own = any(each.startswith(f"{view.reader.member}/") for each in firing.authors)
+        own = any(author.startswith(f"{view.reader.member}/") for author in firing.authors)
         retired = details.retired_among(view, named)
         explained.append(Listed(firing, models, retired, view.visibility.whole or own))
     return explained
@@ -101,8 +104,8 @@ def _reasons(firing: ExplainedFiring, model: Vocabulary) -> None:
             listings.inline(shortened(firing.condition, _CONDITION_MAX))
     if firing.inputs:
         with _row("Read"):
-            for each in firing.inputs[:_INPUTS_MAX]:
-                _input(each, model, firing.edition)
+            for source in firing.inputs[:_INPUTS_MAX]:
+                _input(source, model, firing.edition)
             elements.rest(len(firing.inputs) - _INPUTS_MAX)
 
 
@@ -151,8 +154,8 @@ def _outcome(explained: Listed) -> None:
                 elements.note(f"The node gives the reason {firing.code}, which no proof covers.")
         return
     with _row("Did"):
-        for each in firing.effects[:_EFFECTS_MAX]:
-            _effect(each, explained)
+        for effect in firing.effects[:_EFFECTS_MAX]:
+            _effect(effect, explained)
         elements.rest(len(firing.effects) - _EFFECTS_MAX)
         if firing.code:
             elements.line(f"left out an action: {firing.detail or firing.code}", "attention")
@@ -166,7 +169,7 @@ def _effect(effect: FiringEffect, explained: Listed) -> None:
     """Adds an effect in a few words, around a link to the twin that it changed."""
     update, operation = effect.update, effect.update.operation
     model = explained.models[update.twin_id]
-    changes = ", ".join(_change(each, model) for each in update.changes) if update.kind else ""
+    changes = ", ".join(_change(change, model) for change in update.changes) if update.kind else ""
     match update.kind:
         case "create_twin":
             before = f"created {model.kind if model.model else 'the twin'} "
@@ -175,11 +178,14 @@ def _effect(effect: FiringEffect, explained: Listed) -> None:
             before = "linked "
             after = f" → {model.relationship(operation.relate.name)} → {operation.relate.target_id}"
         case "update_twin":
-            before, after = "changed ", f": {changes}" if changes else ""
+            before = "changed "
+            after = f": {changes}" if changes else ""
         case "send_command":
-            before, after = f"sent the command {model.name(operation.send_command.name)} to ", ""
+            before = f"sent the command {model.name(operation.send_command.name)} to "
+            after = ""
         case "raise_event":
-            before, after = f"raised the event {sentences.event_text(update)} on ", ""
+            before = f"raised the event {sentences.event_text(update)} on "
+            after = ""
         case _:
             before, after = "changed ", ""
     with elements.line(before):

@@ -76,7 +76,8 @@ async def show(visit: Visit) -> None:
         where = parse_search("" if question in queries.UNFILTERED else visit.parameter("q"))
         scope = _scope(visit, question)
         twins = {name: visit.twin(name) for name in ("twin", "target")}
-        parameters, prefix = visit.parameters | twins, prefix_of(visit.request)
+        parameters = visit.parameters | twins
+        prefix = prefix_of(visit.request)
         return await visit.ask(_pictured, question, parameters, scope, where, prefix)
 
     region = Region("the answer", load, partial(_draw, visit))
@@ -110,7 +111,8 @@ def _pictured(
         target_id=parameters.get("target", "").strip(),
         backwards=bool(parameters.get("backwards")),
     )
-    notes, at = [], {"at": parameters.get("at")}
+    notes = []
+    at = {"at": parameters.get("at")}
     if where != EVERY_TWIN:
         graph = queries.filtered(view, graph, replace(scope, time_us=None), where)
         notes.append("Only the twins that match the filter now are counted and drawn.")
@@ -127,9 +129,9 @@ def _with_display_names(view: View, graph: Graph) -> Graph:
     drawn = {twin.id: twin.model for twin in graph.twins[: formats.PICTURE_TWINS_MAX]}
     models = vocabulary.of_models(view, drawn.values())
     links = (
-        replace(each, name=models[drawn[each.source_id]].name(each.name))
-        for each in graph.relationships
-        if each.source_id in drawn and each.target_id in drawn
+        replace(relationship, name=models[drawn[relationship.source_id]].name(relationship.name))
+        for relationship in graph.relationships
+        if relationship.source_id in drawn and relationship.target_id in drawn
     )
     return replace(graph, relationships=tuple(links))
 

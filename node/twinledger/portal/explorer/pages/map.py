@@ -48,7 +48,8 @@ _EXAMINED_MAX: Final = 50
 
 async def show(visit: Visit) -> None:
     """Fills the page."""
-    heading, search = frame.heading("Map"), visit.parameter("q")
+    heading = frame.heading("Map")
+    search = visit.parameter("q")
     where = parse_search(search)
     where = replace(where, retired=bool(where.retired))
     plan = await visit.ask(maps.draw, where, (await visit.ask(troubled, where)).twin_ids)
@@ -73,7 +74,9 @@ async def show(visit: Visit) -> None:
 def _usual_quantity(view: View, plan: Map, twin_ids: list[str]) -> Quantity | None:
     examples = map(view.twin, twin_ids[:: len(twin_ids) // _EXAMINED_MAX + 1])
     rules = (rule for twin in examples for rule in silences.watching(view, twin).values())
-    return maps.usual_quantity(view, plan, twin_ids, {key for it in rules for key in it.paths})
+    return maps.usual_quantity(
+        view, plan, twin_ids, {key for condition in rules for key in condition.paths}
+    )
 
 
 class _Attention(NamedTuple):
@@ -85,14 +88,15 @@ class _Attention(NamedTuple):
 
 def _attention(view: View, where: Filter, plan: Map) -> _Attention:
     """Returns the troubled twins, and the map's others that are silent, hidden or not checked."""
-    every, outlook = troubled(view, where), silent_twins.outlook(view, where, _EXAMINED_MAX + 1)
+    every = troubled(view, where)
+    outlook = silent_twins.outlook(view, where, _EXAMINED_MAX + 1)
     others = {*plan.twin_ids}.difference(every.twin_ids)
     has_suspects = outlook.silent or every.doubts or not outlook.sees_all
     ids = sorted(others if has_suspects else (), key=lambda it: (it not in outlook.silent, it))
     visible = twins.page(view, Filter(twin_ids=tuple(ids[:_EXAMINED_MAX])), limit=_EXAMINED_MAX)
     unknown = [
         each
-        for twin_id, each in conditions.of_twins(view, [it.id for it in visible.items]).items()
+        for twin_id, each in conditions.of_twins(view, [twin.id for twin in visible.items]).items()
         if each.condition.calm in (Calm.HIDDEN, Calm.NOT_CHECKED)
         or (each.condition.silence and silences.watching(view, view.twin(twin_id)))
     ]
@@ -112,7 +116,9 @@ class _MapPage:
         land: Background | None,
         models: Mapping[str, Vocabulary],
     ) -> None:
-        self._visit, self._plan, self._models = visit, plan, models
+        self._visit = visit
+        self._plan = plan
+        self._models = models
         self._scales: dict[str, Scale | None] = {"colour": None, "width": None}
         if plan.retired:
             elements.warnings(["Every dot on this map is a retired twin."])
@@ -140,7 +146,7 @@ class _MapPage:
     async def choose_quantities(self, box: Tag) -> None:
         """Adds the menus for colour and width, with the choices of the address or usual ones."""
         plan = self._plan
-        options = {each.key: _title(each, plan.quantities) for each in plan.quantities}
+        options = {quantity.key: _title(quantity, plan.quantities) for quantity in plan.quantities}
         for role, ids in (("colour", plan.dots), ("width", plan.lines)):
             if not (ids and options):
                 continue
@@ -207,7 +213,8 @@ class _MapPage:
         await self.paint()
 
     async def _rescale(self, role: str, key: str) -> None:
-        plan, known = self._plan, self._scales[role]
+        plan = self._plan
+        known = self._scales[role]
         quantity = next((each for each in plan.quantities if each.key == key), None)
         if quantity is None:
             self._scales[role] = None
@@ -232,7 +239,7 @@ class _MapPage:
         return reading, colour, width
 
     def _keys(self) -> list[str]:
-        return [_NONE, *(each.key for each in self._plan.quantities)]
+        return [_NONE, *(quantity.key for quantity in self._plan.quantities)]
 
     def _draw_legend(self, answer: tuple[Reading, Scale | None, Scale | None]) -> None:
         reading, colour, width = answer
@@ -240,7 +247,7 @@ class _MapPage:
             with elements.line(classes="legend-scale"):
                 Tag("h2", text=_title(colour.quantity, self._plan.quantities))
                 models = (self._models[self._plan.models[twin]] for twin in reading.colour)
-                if reading.colour and all(each.is_enum(colour.quantity.key) for each in models):
+                if reading.colour and all(model.is_enum(colour.quantity.key) for model in models):
                     self._codes(reading.colour, colour)
                 elif reading.private and not reading.colour:
                     elements.note("It is private, and you can see no reading at this time.")
@@ -315,7 +322,7 @@ def _shape_legend(
     plan: Map, models: Mapping[str, Vocabulary], reading: Reading, colour: Scale | None
 ) -> None:
     entries = {
-        shape: ", ".join(models[each].kind for each in map_canvas.rare_models(plan, ids))
+        shape: ", ".join(models[model].kind for model in map_canvas.rare_models(plan, ids))
         for shape, ids in (("large", plan.dots), ("square", plan.lines))
     }
     blank = {plan.models[twin] for twin in plan.dots.keys() - reading.colour.keys()}
@@ -368,7 +375,10 @@ class _TwinCard:
     ) -> None:
         self._canvas = canvas
         self._routed: tuple[object, Route | None] = None, None
-        self._visit, self._plan, self._slider, self._scales = visit, plan, slider, scales
+        self._visit = visit
+        self._plan = plan
+        self._slider = slider
+        self._scales = scales
         self._twin_id = ""
         self._charted: tuple[str, str, object] | None = None
         self._drawing: Drawing | None = None
@@ -398,8 +408,11 @@ class _TwinCard:
                 return None
             twin, key, value = await self._visit.ask(_value_of, twin_id, wanted, self._plan, at_us)
             condition = (await self._visit.ask(conditions.of_twins, [twin.id]))[twin.id]
-            model, route = condition.model, await self._route(twin)
-            await self._visit.reload_after_loss((twin_id, it.key) for it in twin.private_series)
+            model = condition.model
+            route = await self._route(twin)
+            await self._visit.reload_after_loss(
+                (twin_id, series.key) for series in twin.private_series
+            )
             if not key:  # its series may have expired
                 self._charted = self._drawing = None
             if key and self._charted != (twin_id, key, (twin.version, twin.series)):
@@ -434,7 +447,9 @@ class _TwinCard:
             elements.note(twin_route.caption(route))
         if value is None and twin.private_series:
             elements.note("It has private readings, but no number that you can see.")
-            elements.warnings([*filter(None, (it.doubt(None) for it in twin.private_series))][:1])
+            elements.warnings(
+                [*filter(None, (series.doubt(None) for series in twin.private_series))][:1]
+            )
             return
         if value is None:
             elements.note("It had no numbers at this time." if at else "It has no numbers.")
@@ -445,7 +460,7 @@ class _TwinCard:
             verifying.button(self._visit, claims.of_value(self._visit, twin.id, value, model))
         elements.note(f"{model.name(value.key)} at {words.moment(value.time_us)}")
         elements.authors("reported by ", value.origin.authors, classes="note")
-        doubts = (it.doubt(value) for it in twin.private_series if it.key == value.key)
+        doubts = (series.doubt(value) for series in twin.private_series if series.key == value.key)
         elements.warnings(filter(None, doubts))
 
 
@@ -465,4 +480,4 @@ def _value_of(
 
 
 def _numbers_of(twin: TwinDetail) -> dict[str, Value]:
-    return {key: each for key, each in twin.values.items() if words.is_number(each.value)}
+    return {key: value for key, value in twin.values.items() if words.is_number(value.value)}

@@ -46,18 +46,19 @@ _REASON_MAX: Final = 160
 
 
 def _expiry_us(node: Node) -> int:
-    return max((each.valid_until_us for each in node.certificates), default=0)
+    return max((certificate.valid_until_us for certificate in node.certificates), default=0)
 
 
 def _is_away(visit: Visit, node: Node) -> bool:
     status = visit.node_status
     return status is not None and any(
-        each.node_id == node.node_id and not each.connected for each in status.peers
+        peer.node_id == node.node_id and not peer.connected for peer in status.peers
     )
 
 
 def _node_remarks(visit: Visit, node: Node) -> str:
-    status, now_us = visit.node_status, words.now_us()
+    status = visit.node_status
+    now_us = words.now_us()
     remarks = {
         ", leads": status is not None and status.leader_id == node.node_id,
         ", does not answer": _is_away(visit, node),
@@ -94,11 +95,12 @@ class _Members(NamedTuple):
 
 
 def _members(view: View, name: str | None, after: str | None) -> _Members:
-    agreed, protocol = consortium.current(view), consortium.protocol(view)
+    agreed = consortium.current(view)
+    protocol = consortium.protocol(view)
     identities = consortium.identities(view, member=name, limit=_PAGE, after=after)
     delegates: dict[str, list[str]] = {
-        each.name: consortium.delegates(view, each.name, _DELEGATES_MAX + 1)
-        for each in agreed.members
+        member.name: consortium.delegates(view, member.name, _DELEGATES_MAX + 1)
+        for member in agreed.members
     }
     return _Members(agreed, chain.block(view, view.height), identities, protocol, delegates)
 
@@ -153,7 +155,7 @@ def _member(visit: Visit, member: Member, newest: BlockSummary, delegates: list[
             elements.facts(rows)
         elements.facts({"admins": phrases.listing(admin.name for admin in member.admins)})
         if delegates:
-            named = [each.partition("/")[2] for each in delegates]
+            named = [delegate.partition("/")[2] for delegate in delegates]
             named[_DELEGATES_MAX:] = ["others"] if named[_DELEGATES_MAX:] else []
             elements.facts({"delegates, who also vote": phrases.listing(named)})
 
@@ -197,7 +199,9 @@ async def show_proposals(visit: Visit) -> None:
         if not page.items:
             advice = "An admin of any member can propose to admit a company or to change a setting."
             elements.empty("Nobody has proposed anything yet.", advice)
-        for detail in sorted(page.items, key=lambda each: each.status != "open"):
+        for detail in sorted(
+            page.items, key=lambda proposal_detail: proposal_detail.status != "open"
+        ):
             proposal = detail.proposal
             with elements.line(classes="entry"):
                 with elements.line(classes="grows"):
@@ -329,7 +333,8 @@ def _plan(detail: ProposalDetail) -> None:
                 passed = detail.status == "passed"
                 elements.text("This took effect." if passed else "None of this took effect.")
             return
-        before, after = _terms(detail.plan.before), _terms(detail.plan.after)
+        before = _terms(detail.plan.before)
+        after = _terms(detail.plan.after)
         changed = [name for name in before | after if before.get(name) != after.get(name)]
         if not changed:
             elements.line("The members, their settings and their limits stay as they are.")
@@ -358,13 +363,14 @@ def proposed_terms(change: Change) -> dict[str, str]:
         case ChangeProtocol(version, height):
             return {"protocol version": str(version), "from block": f"{height:,}"}
         case GrantNamespaces(namespaces, holder):
-            return {f"models under {each}": holder or "nobody" for each in namespaces}
+            return {f"models under {namespace}": holder or "nobody" for namespace in namespaces}
         case ReleaseSignOffs(member):
             return {f"changing a sign-off needs {member}": "no"}
 
 
 def _terms(agreed: Consortium) -> dict[str, str]:
-    quorums, numbers = Quorums.of(agreed), asdict(agreed.rules) | asdict(agreed.limits)
+    quorums = Quorums.of(agreed)
+    numbers = asdict(agreed.rules) | asdict(agreed.limits)
     return {
         "members": ", ".join(member.name for member in agreed.members),
         "nodes needed to order": f"{quorums.ordering} of {len(quorums.nodes)}",

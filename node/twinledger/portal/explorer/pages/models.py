@@ -41,7 +41,9 @@ def _listed(
 ) -> tuple[Page[ModelRecord], dict[str, str], dict[str, int]]:
     """Returns a page of models, the names of these and their parents, and the numbers of twins."""
     page = consortium.models(view, limit=_PAGE, after=after)
-    ids = (x for each in page.items for x in (each.model.id, *each.model.extends[:_PARENTS_MAX]))
+    ids = (
+        x for record in page.items for x in (record.model.id, *record.model.extends[:_PARENTS_MAX])
+    )
     return page, vocabulary.kinds(view, ids), dict(facets.twins_by_model(view))
 
 
@@ -55,7 +57,7 @@ async def show_models(visit: Visit) -> None:
         else:
             elements.empty("No member has registered a model yet.", "Twins also work without one.")
     sentences.more(visit, page.next, "More", "First page")
-    if labels := [each for each in counts if each and not each.startswith(CHECKED_PREFIX)]:
+    if labels := [count for count in counts if count and not count.startswith(CHECKED_PREFIX)]:
         with elements.card("Labels without a model", "the types of their values are not checked"):
             for each in labels[:_PAGE]:
                 with elements.line(classes="entry"):
@@ -100,15 +102,17 @@ class Description(NamedTuple):
 
 def described(view: View, model_id: str, first: int = 0) -> Description:
     """Returns a model with a page of its contents, or raises MODEL_NOT_FOUND."""
-    record, model = consortium.model(view, model_id), vocabulary.of_model(view, model_id)
-    parents, stem = model_scope.parents(view), model_id.partition(";")[0]
+    record = consortium.model(view, model_id)
+    model = vocabulary.of_model(view, model_id)
+    parents = model_scope.parents(view)
+    stem = model_id.partition(";")[0]
     relatives = {
         "Extends": list(record.model.extends),
-        "Extended by": sorted(each for each in parents if model_id in parents[each]),
+        "Extended by": sorted(parent for parent in parents if model_id in parents[parent]),
         "Other versions": sorted(x for x in parents if x != model_id and x.split(";")[0] == stem),
     }
     contents = list(model.parts.values())[first : first + _CONTENTS_PAGE]
-    linked = {each for ids in relatives.values() for each in ids[:_RELATIVES_MAX]}
+    linked = {identifier for ids in relatives.values() for identifier in ids[:_RELATIVES_MAX]}
     linked |= {each for part in contents for each in (part.model.id, _target(part))}
     names = vocabulary.kinds(view, linked.intersection(parents))
     counts = dict(facets.twins_by_model(view))
@@ -118,7 +122,8 @@ def described(view: View, model_id: str, first: int = 0) -> Description:
 
 async def show_model(visit: Visit) -> None:
     """Fills the page of one model."""
-    model_id, first = visit.request.path_params["model"], visit.number("from") or 0
+    model_id = visit.request.path_params["model"]
+    first = visit.number("from") or 0
     model = await visit.ask(described, model_id, first)
     subtitle = label(model.record.model.labels.description)
     may_create = await creating.may_create(visit)
@@ -143,7 +148,7 @@ def _contents(model: Description) -> None:
         with elements.card():
             elements.empty("It defines no contents.")
     for kind, title in _CARDS.items():
-        if parts := [each for each in model.contents if each.kind == kind]:
+        if parts := [content for content in model.contents if content.kind == kind]:
             with elements.card(title, classes="halves"), elements.table(("Name", "Type")) as cell:
                 for part in parts:
                     _row(cell, model, part)
@@ -196,8 +201,8 @@ def _relatives(model: Description) -> None:
     for title, ids in model.relatives.items():
         if ids:
             with elements.card(title):
-                for each in ids[:_RELATIVES_MAX]:
+                for identifier in ids[:_RELATIVES_MAX]:
                     with elements.line(classes="entry"), elements.line():
-                        elements.model_link(model.names[each], each, "name")
-                        elements.note(each)
+                        elements.model_link(model.names[identifier], identifier, "name")
+                        elements.note(identifier)
                 elements.rest(len(ids) - _RELATIVES_MAX, "entry note")

@@ -134,5 +134,5 @@ def _last(visit: Visit, entries: list[updates.Update]) -> None:
             "Nothing has happened yet that you may read.",
             "Updates of twins appear here as soon as they are certified.",
         )
-    for each in entries:
-        sentences.update(visit, each)
+    for entry in entries:
+        sentences.update(visit, entry)

@@ -56,14 +56,20 @@ _Rows = tuple[list[tuple[RuleSummary, ExplainedFiring | None]], _Subjects, str |
 
 
 def _subjects(view: View, versions: list[RuleVersion]) -> _Subjects:
-    kinds = vocabulary.kinds(view, (each.model for each in versions if each.model is not None))
+    kinds = vocabulary.kinds(
+        view, (version.model for version in versions if version.model is not None)
+    )
     return _Subjects(kinds, details.retired_among(view, [x.twin_id for x in versions if x.twin_id]))
 
 
 def _rows(view: View, after: str | None) -> _Rows:
     page = rules.page(view, limit=_PAGE, after=after)
-    subjects = _subjects(view, [_in_force(each) for each in page.items])
-    return [(each, firings.last(view, each.name)) for each in page.items], subjects, page.next
+    subjects = _subjects(view, [_in_force(summary) for summary in page.items])
+    return (
+        [(summary, firings.last(view, summary.name)) for summary in page.items],
+        subjects,
+        page.next,
+    )
 
 
 async def show_rules(visit: Visit) -> None:
@@ -94,7 +100,9 @@ def _table(visit: Visit, listed: _Rows) -> None:
             with cell(), elements.text(""):  # on a phone, each child of a cell is a column
                 _scope(version, subjects)
             with cell():
-                members = sorted({name for each in rule.versions for name in each.accepted_by})
+                members = sorted(
+                    {name for rule_version in rule.versions for name in rule_version.accepted_by}
+                )
                 elements.text(", ".join(members) or _standing(version), "" if members else "quiet")
             with cell():
                 firings.latest(visit, version, firing)
@@ -114,7 +122,9 @@ def _invitation() -> None:
 
 def _in_force(rule: RuleSummary) -> RuleVersion:
     """Returns the newest version that binds somebody, or else the newest."""
-    return next((each for each in rule.versions if each.state == "active"), rule.versions[0])
+    return next(
+        (version for version in rule.versions if version.state == "active"), rule.versions[0]
+    )
 
 
 def _standing(version: RuleVersion) -> str:
@@ -140,7 +150,7 @@ def _opening(
 ) -> tuple[RuleSummary, RuleVersion, tuple[str, ...]]:
     """Returns a rule, the version to show, and the sentences that explain it."""
     rule = rules.get(view, name)
-    chosen = [each for each in rule.versions if each.version == number]
+    chosen = [rule_version for rule_version in rule.versions if rule_version.version == number]
     if number is not None and not chosen:
         raise LedgerError(Code.UNKNOWN_RULE, f"version {number} of {excerpt(name)} is not listed")
     version = chosen[0] if chosen else _in_force(rule)
@@ -161,7 +171,8 @@ async def show_rule(visit: Visit) -> None:
     rule, version, explanation = await visit.ask(_opening, name, visit.number("version"))
     with frame.heading(rule.name, above="Rules").badges:
         badges = elements.line(classes="beside")
-    after, wanted = visit.parameter("after") or None, _wanted(visit)
+    after = visit.parameter("after") or None
+    wanted = _wanted(visit)
 
     def draw_standing(now: _Now) -> None:
         with badges.clear():
@@ -195,7 +206,7 @@ async def show_rule(visit: Visit) -> None:
             region = Region(
                 "its firings",
                 lambda: visit.ask(_activity, name, wanted, after),
-                lambda each: _firings(visit, version, each),
+                lambda activity: _firings(visit, version, activity),
             )
         with narrow:
             standing = Region("its terms", lambda: visit.ask(_now, version), draw_standing)
@@ -223,7 +234,8 @@ class _Now(NamedTuple):
 
 
 def _now(view: View, opened: RuleVersion) -> _Now:
-    rule, version = rules.get(view, opened.id.partition("@")[0]), rules.version(view, opened.id)
+    rule = rules.get(view, opened.id.partition("@")[0])
+    version = rules.version(view, opened.id)
     return _Now(rule, version, _subjects(view, [version]), _may_accept(view, version))
 
 
@@ -275,17 +287,17 @@ def _versions(visit: Visit, rule: RuleSummary, current: RuleVersion) -> None:
     if len(rule.versions) == 1:
         return
     with elements.card("Versions"):
-        for each in rule.versions:
+        for version in rule.versions:
             with elements.line(classes="entry"):
                 with elements.line(classes="grows"):
-                    title = f"Version {each.version:,}"
-                    if each.id == current.id:
+                    title = f"Version {version.version:,}"
+                    if version.id == current.id:
                         elements.text(title, "name")
                     else:
-                        elements.link(title, visit.address(version=each.version))
-                    accepted = "" if each.state == "disabled" else "accepted by "
-                    elements.note(f"{accepted}{_standing(each)}")
-                elements.note(words.day(each.block_time_us))
+                        elements.link(title, visit.address(version=version.version))
+                    accepted = "" if version.state == "disabled" else "accepted by "
+                    elements.note(f"{accepted}{_standing(version)}")
+                elements.note(words.day(version.block_time_us))
 
 
 class _Activity(NamedTuple):
@@ -304,36 +316,45 @@ def _activity(view: View, name: str, wanted: dict[str, Any], after: str | None) 
 def _plot(view: View, listed: tuple[ExplainedFiring, ...]) -> Plot | None:
     """Returns a changed number of the newest firing, around the listed firings for that twin."""
     inputs = (
-        [each for each in listed[0].inputs if not each.key.startswith(RELATED)] if listed else []
+        [source for source in listed[0].inputs if not source.key.startswith(RELATED)]
+        if listed
+        else []
     )
     keys = [
-        each.key for each in inputs if words.is_number(each.after) and each.before != each.after
+        source.key
+        for source in inputs
+        if words.is_number(source.after) and source.before != source.after
     ]
     if not keys:
         return None
     times_us = _times_us(listed, listed[0].twin_id)
-    from_us, to_us = min(times_us) - DAY_US, max(times_us) + DAY_US
+    from_us = min(times_us) - DAY_US
+    to_us = max(times_us) + DAY_US
     plot = plots.plot(view, listed[0].twin_id, keys[0], from_us=from_us, to_us=to_us)
     if (buckets := plot.chart.buckets) and not plot.points:  # again, as finely as they allow
-        from_us, to_us = max(from_us, buckets[0].from_us), min(to_us, buckets[-1].to_us)
+        from_us = max(from_us, buckets[0].from_us)
+        to_us = min(to_us, buckets[-1].to_us)
         plot = plots.plot(view, listed[0].twin_id, keys[0], from_us=from_us, to_us=to_us)
     return plot if len(plot.points or plot.chart.buckets) > 1 else None
 
 
 def _times_us(listed: tuple[ExplainedFiring, ...], twin_id: str) -> list[int]:
-    return [each.time_us for each in listed if each.twin_id == twin_id]
+    return [firing.time_us for firing in listed if firing.twin_id == twin_id]
 
 
 def _firings(visit: Visit, version: RuleVersion, activity: _Activity) -> None:
     if plot := activity.plot:
-        chart, model = plot.chart, activity.explained[0].models[plot.chart.twin_id]
+        chart = plot.chart
+        model = activity.explained[0].models[plot.chart.twin_id]
         title = f"{model.name(chart.key)} of {chart.twin_id}"
         listed = tuple(each.firing for each in activity.explained)
         with elements.card(f"The {title}", "a line marks each firing listed below"):
-            drawing, marks_us = drawings.of_plot(plot, model), _times_us(listed, chart.twin_id)
+            drawing = drawings.of_plot(plot, model)
+            marks_us = _times_us(listed, chart.twin_id)
             TimeChart(f"{title} over time").draw(drawing, marks_us=marks_us)
             elements.note(drawings.caption(plot, model))
-    twin_id, cause = visit.twin(), visit.parameter("cause")
+    twin_id = visit.twin()
+    cause = visit.parameter("cause")
     kind = "Failures" if visit.parameter("failed") == "true" else "Firings"
     heading = f"{kind}{f' for {twin_id}' if twin_id else ''}{' after one cause' if cause else ''}"
     with elements.card(heading, f"times in {viewer_zone.name()}"):

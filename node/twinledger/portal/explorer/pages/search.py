@@ -27,10 +27,8 @@ class _Hit(NamedTuple):
 
 def _search(view: View, text: str) -> tuple[list[_Hit], tuple[str, ...]]:
     """Returns the hits, and the warnings about the twins among them."""
-    hits, named = (
-        [],
-        {form for word in (text.lower(), *text.lower().split()) for form in (word, word[:-1])},
-    )
+    hits = []
+    named = {form for word in (text.lower(), *text.lower().split()) for form in (word, word[:-1])}
     if (height := _HEIGHT.fullmatch(text)) and int(height[1].replace(",", "")) <= view.height:
         digits = int(height[1].replace(",", ""))
         hits.append(_Hit(f"Block {digits:,}", "block", f"/blocks/{digits}"))
@@ -43,14 +41,14 @@ def _search(view: View, text: str) -> tuple[list[_Hit], tuple[str, ...]]:
     ]
     hits += [
         _Hit(
-            f"Compare all of the kind {each.label or words.model(each.model)}",
+            f"Compare all of the kind {use.label or words.model(use.model)}",
             "which had the most?",
-            elements.address("/compare", {"model": model_scope.name_of(view, each.model)}),
+            elements.address("/compare", {"model": model_scope.name_of(view, use.model)}),
         )
-        for each in facets.models_in_use(view)
-        if each.model
-        and each.twins > 1
-        and named & {words.model(each.model).lower(), each.label.lower() or each.model}
+        for use in facets.models_in_use(view)
+        if use.model
+        and use.twins > 1
+        and named & {words.model(use.model).lower(), use.label.lower() or use.model}
     ]
     with suppress_codes(Code.BAD_TWIN_ID, Code.TWIN_NOT_FOUND):
         # An own name may have spaces and signs, which mean something else in a search.
@@ -61,10 +59,13 @@ def _search(view: View, text: str) -> tuple[list[_Hit], tuple[str, ...]]:
             return [*hits, _Hit(twin_id, kind, f"/twins/{twin_id}", condition)], ()
     where = filters.parse_search(text)
     page = twins.page(view, where, limit=_LISTED_MAX)
-    listed = {each.id: each for each in page.items}
+    listed = {listed_twin.id: listed_twin for listed_twin in page.items}
     if page.next and where.words:  # a twin must not be lost among those that mention it
         by_id = replace(where, name_parts=where.name_parts + where.words, words=())
-        listed = {each.id: each for each in twins.following(view, by_id, "", _LISTED_MAX)} | listed
+        listed = {
+            listed_twin.id: listed_twin
+            for listed_twin in twins.following(view, by_id, "", _LISTED_MAX)
+        } | listed
     hits += [
         _Hit(twin_id, words.kind(it.model.kind, it.condition.owner), f"/twins/{twin_id}", it)
         for twin_id, it in conditions.of_twins(view, [*listed][:_LISTED_MAX]).items()

@@ -34,10 +34,10 @@ async def with_private_values(visit: Visit, updates: Sequence[Update]) -> list[U
     puts = [each.entry.update for each in updates if each.entry.update.kind == "put_content"]
     if not puts:
         return list(updates)
-    records = await visit.ask(lambda view: [contents.put_by(view, each) for each in puts])
-    wanted = [each for each in records if each and not is_file(each.path)]
+    records = await visit.ask(lambda view: [contents.put_by(view, put) for put in puts])
+    wanted = [record for record in records if record and not is_file(record.path)]
     opened = await contents.open_all(visit.mirror, visit.identity, wanted)
-    by_version = {(str(each.record.twin_id), each.record.number): each for each in opened}
+    by_version = {(str(detail.record.twin_id), detail.record.number): detail for detail in opened}
     keys = [(each.entry.update.twin_id, each.entry.update.version) for each in updates]
     return [x._replace(private=by_version.get(key)) for x, key in zip(updates, keys, strict=True)]
 
@@ -60,8 +60,10 @@ def update(visit: Visit, listed: Update, *, page_of: str | None = None) -> None:
             verifying.button(visit, claims.of_content(visit, listed.private))
             return
         credit = f" {'reported ' if listed.readings else ''}by {authors}" if credited else ""
-        keys = [each.key for each in listed.readings] + [each.key for each in entry.changes]
-        keys += [each.key for each in listed.corrects.first]
+        keys = [readings.key for readings in listed.readings] + [
+            value_change.key for value_change in entry.changes
+        ]
+        keys += [sample.key for sample in listed.corrects.first]
         units = [listed.words.unit(key) for key in keys]
         claim = claims.of_update(visit, entry, f"{subject}{credit}.", units)
         if listed.corrected.total:
@@ -121,7 +123,7 @@ def _sentence(listed: Update, *, named: bool) -> tuple[str, bool]:
     if named:
         elements.twin_link(change.twin_id, retired=change.twin_id in listed.retired)
         elements.text(" " if credited else ": ")
-    between = "; " if any(each.total > 1 for each in listed.readings) else ", "
+    between = "; " if any(readings.total > 1 for readings in listed.readings) else ", "
     between = "; " if listed.corrects.total else between
     for position, (before, value) in enumerate(effects):
         elements.text(f"{between if position else ''}{before}")
@@ -131,15 +133,22 @@ def _sentence(listed: Update, *, named: bool) -> tuple[str, bool]:
 
 def _ranges(listed: Update) -> None:
     """Adds the period and the extremes of each series of which a row shows only the last value."""
-    for each in listed.readings[:_EFFECTS_MAX]:
+    for readings in listed.readings[:_EFFECTS_MAX]:
         parts = []
-        if each.earliest_us != listed.time_us:
-            ends = words.moment(each.earliest_us), words.moment(each.latest_us, each.earliest_us)
+        if readings.earliest_us != listed.time_us:
+            ends = (
+                words.moment(readings.earliest_us),
+                words.moment(readings.latest_us, readings.earliest_us),
+            )
             parts.append(" to ".join(dict.fromkeys(ends)))
-        if each.extremes and len(set(each.extremes)) > 1 and not listed.words.is_enum(each.key):
-            lowest, highest = (listed.words.value(each.key, x) for x in each.extremes)
+        if (
+            readings.extremes
+            and len(set(readings.extremes)) > 1
+            and not listed.words.is_enum(readings.key)
+        ):
+            lowest, highest = (listed.words.value(readings.key, x) for x in readings.extremes)
             parts.append(f"lowest {lowest}, highest {highest}")
-        name = f"{listed.words.name(each.key)}: " if len(listed.readings) > 1 else ""
+        name = f"{listed.words.name(readings.key)}: " if len(listed.readings) > 1 else ""
         if parts:
             elements.note(name + "; ".join(parts))
 
@@ -148,7 +157,9 @@ def recording(listed: Update) -> str:
     """Returns when an update was recorded; an empty text if that is the time that it states."""
     recorded_us = listed.entry.update.origin.block_time_us
     text = f"recorded {words.moment(recorded_us, listed.time_us)}"
-    earliest_us = min((each.earliest_us for each in listed.readings), default=listed.time_us)
+    earliest_us = min(
+        (readings.earliest_us for readings in listed.readings), default=listed.time_us
+    )
     if recorded_us - earliest_us > LATE_US:
         at_most = "up to " if earliest_us < listed.time_us else ""
         return f"{text} ({at_most}{words.duration(recorded_us - earliest_us)} later)"
@@ -230,11 +241,11 @@ def _effects(listed: Update) -> Iterator[tuple[str, str]]:
     operation = entry.update.operation
     match entry.update.kind:
         case "record":
-            yield from (_recorded(each, model) for each in listed.readings)
+            yield from (_recorded(readings, model) for readings in listed.readings)
         case "correct_samples":
             yield from _corrections(listed.corrects, model)
         case "update_twin":
-            yield from (_changed(each, model) for each in entry.changes)
+            yield from (_changed(change, model) for change in entry.changes)
         case "raise_event" if operation.raise_event.name:
             yield "event ", event_text(entry.update)
         case "send_command" if (command := operation.send_command).name:
@@ -252,8 +263,8 @@ def _effects(listed: Update) -> Iterator[tuple[str, str]]:
 
 
 def _corrections(changes: Changes, model: Vocabulary) -> Iterator[tuple[str, str]]:
-    for each in changes.first:
-        yield f"corrected {corrected.subject(each, model)}: ", corrected.values(each, model)
+    for sample in changes.first:
+        yield f"corrected {corrected.subject(sample, model)}: ", corrected.values(sample, model)
     if rest := changes.total - len(changes.first):
         yield f"and {rest:,} more", ""
 
@@ -265,7 +276,8 @@ def _recorded(readings: Readings, model: Vocabulary) -> tuple[str, str]:
 
 
 def _changed(change: ValueChange, model: Vocabulary) -> tuple[str, str]:
-    key, name = change.key, model.name(change.key)
+    key = change.key
+    name = model.name(change.key)
     if change.removed:
         return f"{name} ", "removed"
     if not change.had_value:

@@ -61,10 +61,12 @@ def _opening(view: View, twin_id: str) -> tuple[TwinDetail, Span | None, Vocabul
 def _former_values(view: View, twin: TwinDetail) -> list[Value]:
     """Returns the last readable samples of private series that have other readers by now."""
     present = twin.values
-    series = [each for each in bindings.of_twin(view, twin.id) if each.key not in present]
+    series = [bound for bound in bindings.of_twin(view, twin.id) if bound.key not in present]
     rows = latest.rows(Moment.of(view), series)
-    values = [latest.value_of(view, it, rows[it.number]) for it in series if it.number in rows]
-    return [each for each in values if words.has_chart(each.value)]
+    values = [
+        latest.value_of(view, bound, rows[bound.number]) for bound in series if bound.number in rows
+    ]
+    return [value for value in values if words.has_chart(value.value)]
 
 
 def _as_of(view: View, twin_id: str, time_us: int | None) -> TwinDetail | None:
@@ -101,8 +103,8 @@ def _readings_of(twin: TwinDetail | None) -> tuple[object, ...]:
 
 def _is_document(twin: TwinDetail) -> bool:
     """Returns whether a twin has files, and no private values, which would say more about it."""
-    own = [each for each in twin.contents if not notes.kind_of(each.path)]
-    return bool(own) and all(is_file(each.path) for each in own)
+    own = [content for content in twin.contents if not notes.kind_of(content.path)]
+    return bool(own) and all(is_file(content.path) for content in own)
 
 
 def values_to_chart(twin: TwinDetail, model: Vocabulary, chosen: str) -> list[Value]:
@@ -110,14 +112,14 @@ def values_to_chart(twin: TwinDetail, model: Vocabulary, chosen: str) -> list[Va
 
     Series of numbers come before those of enums and booleans.
     """
-    drawable = [each for each in twin.values.values() if words.has_chart(each.value)]
+    drawable = [value for value in twin.values.values() if words.has_chart(value.value)]
     numbers = [x for x in drawable if words.is_number(x.value) and not model.is_enum(x.key)]
-    ordered = {each.key: each for each in (*numbers, *drawable)}.values()
-    series = [each for each in ordered if is_series(each.key) and each.key != chosen]
-    charted = [each for each in drawable if each.key == chosen] + series
+    ordered = {value.key: value for value in (*numbers, *drawable)}.values()
+    series = [value for value in ordered if is_series(value.key) and value.key != chosen]
+    charted = [value for value in drawable if value.key == chosen] + series
     # A document's files say more than a chart.
-    changed = [] if _is_document(twin) else [each for each in numbers if each.version != 1]
-    return charted[:_CHARTS_MAX] or sorted(changed, key=lambda each: -each.time_us)[:1]
+    changed = [] if _is_document(twin) else [number for number in numbers if number.version != 1]
+    return charted[:_CHARTS_MAX] or sorted(changed, key=lambda value: -value.time_us)[:1]
 
 
 async def show(visit: Visit) -> None:
@@ -209,7 +211,7 @@ class _TwinPage:
         with frame.columns() as (wide, narrow):
             with wide:
                 self.notices = _notices(visit, self._id)
-                self._charts = [ValueChart(visit, newest, each) for each in charted]
+                self._charts = [ValueChart(visit, newest, value) for value in charted]
                 self._values = Region("its values", self._load_twin, self._draw_values)
                 with elements.card("History", f"times in {viewer_zone.name()}") as history_card:
                     self._history = Region("history", self._load_history, self._draw_history, "")
@@ -255,7 +257,8 @@ class _TwinPage:
                 if self._twin and self._twin.private_series != private:
                     await self.move()
             return
-        before, readings = _marks_of_change(self._twin), _readings_of(self._twin)
+        before = _marks_of_change(self._twin)
+        readings = _readings_of(self._twin)
         await self._toolbar.keep_up()
         await self._values.keep_up()
         await self._notes.keep_up()
@@ -280,7 +283,7 @@ class _TwinPage:
         twin = self._twin = await self._visit.ask(_as_of, self._id, self._slider.at_us)
         if twin is None:
             return None, [], rights.NONE
-        await self._visit.reload_after_loss((twin.id, each.key) for each in twin.private_series)
+        await self._visit.reload_after_loss((twin.id, series.key) for series in twin.private_series)
         if twin.model != self._words.model:
             self._words = await self._visit.ask(vocabulary.of_model, twin.model)
         opened = await twin_contents.open_listed(self._visit, twin, files=False)
@@ -301,9 +304,9 @@ class _TwinPage:
     async def _load_notes(self) -> list[twin_contents.Note]:
         """Returns the notes, which are fetched again only if one is new, changed or has failed."""
         records = twin_contents.newest_notes(self._twin) if self._twin else []
-        known = [each.detail for each in self._notes_read]
-        has_failed = any(each.refusal not in (None, Code.NOT_A_READER) for each in known)
-        if has_failed or records != [each.record for each in known]:
+        known = [note.detail for note in self._notes_read]
+        has_failed = any(detail.refusal not in (None, Code.NOT_A_READER) for detail in known)
+        if has_failed or records != [detail.record for detail in known]:
             self._notes_read = await twin_contents.read_notes(self._visit, records)
         return self._notes_read
 
@@ -322,8 +325,8 @@ class _TwinPage:
             elements.empty("No updates up to this time that you may read.")
         if not has_all_links:
             elements.warnings(["There are too many relationships to list all that pointed to it."])
-        for each in rows:
-            sentences.update(self._visit, each, page_of=self._id)
+        for row in rows:
+            sentences.update(self._visit, row, page_of=self._id)
         if older or self._older:
             with elements.line(classes="entry beside"):
                 if self._older:

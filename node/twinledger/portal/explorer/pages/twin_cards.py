@@ -60,15 +60,15 @@ def values(
     `opened` are the private ones. `add_button` adds the button that changes a key, if it has one.
     """
     wanted = visit.parameter("values")
-    file_count = sum(is_file(each.path) for each in twin.contents)
-    private = {each.key: each for each in twin.private_series}
+    file_count = sum(is_file(content.path) for content in twin.contents)
+    private = {series.key: series for series in twin.private_series}
     every: dict[str, Value | ContentDetail | PrivateSummary] = {**private, **twin.values}
-    every |= {each.record.path: each for each in opened}
+    every |= {detail.record.path: detail for detail in opened}
     keys = sorted(every, key=lambda key: (not is_series(key), key))
     matching = [
         every[key] for key in keys if wanted.casefold() in f"{key} {model.name(key)}".casefold()
     ]
-    desired = {each.path: each for each in twin.properties if each.key.startswith("desired/")}
+    desired = {value.path: value for value in twin.properties if value.key.startswith("desired/")}
     total = len({*twin.values, *private}) + len(twin.contents)
     with elements.card("Values", "you may read only some" if twin.partial else ""):
         if wanted or total - file_count > _VALUES_MAX or file_count > twin_contents.LISTED_MAX:
@@ -98,7 +98,7 @@ def _value_row(
     add_button: Callable[[str], None],
 ) -> None:
     key = value.key
-    private = next((each for each in twin.private_series if each.key == key), None)
+    private = next((series for series in twin.private_series if series.key == key), None)
     with cell():
         has_link = words.has_chart(value.value) and key not in charted
         _name(model, key, visit.address(chart=key) * has_link, is_private=private is not None)
@@ -247,9 +247,11 @@ def surroundings(view: View, twin: TwinDetail) -> Surroundings:
     ]
     scope = Scope(twins=_TRACED_MAX, time_us=twin.time_us)
     graphs = queries.upstream(view, twin.id, scope), queries.impact(view, twin.id, scope)
-    ends = {end for each in groups for it in each.links for end in (it.source_id, it.target_id)}
+    ends = {
+        end for group in groups for link in group.links for end in (link.source_id, link.target_id)
+    }
     points = twins.values_at(view, "reported/name", twin_ids=sorted(ends), time_us=twin.time_us)
-    names = {key: it.value for key, it in points.items() if isinstance(it.value, str)}
+    names = {key: point.value for key, point in points.items() if isinstance(point.value, str)}
     return Surroundings(twin, groups, names, *graphs)
 
 
@@ -269,7 +271,8 @@ def _groups(
 
 def connections(visit: Visit, around: Surroundings, at: str) -> None:
     """Adds the relationships that point to the twin and its own, counted by name."""
-    twin, over = around.twin, "over " if around.twin.more_incoming else ""
+    twin = around.twin
+    over = "over " if around.twin.more_incoming else ""
     counts = f"{over}{len(twin.incoming):,} incoming, {len(twin.outgoing):,} outgoing"
     if not around.groups:
         return
@@ -277,7 +280,9 @@ def connections(visit: Visit, around: Surroundings, at: str) -> None:
         for group in around.groups:
             with elements.line(classes="entry"), elements.line(classes="grows"):
                 _group(visit, around, group, at)
-        if sum(len(each.links) for each in around.groups) < len(twin.incoming + twin.outgoing):
+        if sum(len(link_group.links) for link_group in around.groups) < len(
+            twin.incoming + twin.outgoing
+        ):
             elements.last_link("There are more", _graph(twin.id, "around", at, steps=1))
 
 
@@ -310,7 +315,7 @@ def _graph(twin_id: str, question: str, at: str, steps: int | None = None) -> st
 def dependents(around: Surroundings, at: str) -> None:
     """Adds what the twin is part of or supplied by, and what depends on it."""
     twin = around.twin
-    if all(each.name == PREDICTS for each in (*twin.incoming, *twin.outgoing)):
+    if all(link.name == PREDICTS for link in (*twin.incoming, *twin.outgoing)):
         return  # nothing depends on its predictor
     with elements.card("In the network"):
         if any(each.depth > 1 for each in around.upstream.twins):  # else they are listed above
@@ -323,9 +328,9 @@ def _traced(label: str, graph: Graph, at: str, none: str) -> None:
     others = graph.others
     with elements.line(classes="entry"), elements.line():
         elements.note(label)
-        for position, each in enumerate(others[:_NAMED_MAX]):
+        for position, other in enumerate(others[:_NAMED_MAX]):
             elements.text(", " if position else "")
-            elements.twin_link(each.id, at, retired=each.retired)
+            elements.twin_link(other.id, at, retired=other.retired)
         if not others:
             elements.text(none)
         if len(others) > _NAMED_MAX or graph.cut:
@@ -353,7 +358,7 @@ def readers(around: Surroundings, model: Vocabulary) -> None:
 
 def _rule(rule: AnyRule, model: Vocabulary, owner: str) -> str:
     may = "may" if rule.effect is Effect.GRANT else "may not"
-    rights = phrases.listing(str(each.name).lower() for each in rule.permissions)
+    rights = phrases.listing(str(permission.name).lower() for permission in rule.permissions)
     part = model.name(rule.path) if "/" in rule.path else rule.path or "all of it"
     end = "" if rule.expires_at_us is None else f" until {words.moment(rule.expires_at_us)}"
     subject = say("subject", rule.subject.text)

@@ -54,7 +54,8 @@ def around(spell: Spell, newest_us: int) -> Period | None:
     if newest_us - spell.start_us < max(DAY_US, _NARROW * length_us):
         return None
     margin_us = max(2 * length_us, 3 * HOUR_US)
-    from_us, to_us = spell.start_us - margin_us, spell.start_us + length_us + margin_us
+    from_us = spell.start_us - margin_us
+    to_us = spell.start_us + length_us + margin_us
     return Period.of(from_us - from_us % HOUR_US, to_us + -to_us % HOUR_US)
 
 
@@ -67,7 +68,9 @@ class ValueChart:
 
     def __init__(self, visit: Visit, twin: TwinDetail, newest: Value) -> None:
         self.key = newest.key
-        self._visit, self._id, self._newest = visit, twin.id, newest
+        self._visit = visit
+        self._id = twin.id
+        self._newest = newest
         self._value: Value | None = newest
         self._at_us: int | None = None
         self._loaded: tuple[object, Plot] | None = None
@@ -84,8 +87,10 @@ class ValueChart:
                 self._figure = Region("the value", self._load_figure, self._draw_figure, "")
                 with Tag("div", "chips", role="group", aria_label="Length of the chart"):
                     self._chips = {
-                        each: elements.button(each, partial(self._choose, each), "chip")
-                        for each in _LENGTHS_US
+                        length_us: elements.button(
+                            length_us, partial(self._choose, length_us), "chip"
+                        )
+                        for length_us in _LENGTHS_US
                     }
             self._chart = TimeChart(f"{newest.label or words.key(self.key)} of {twin.id} over time")
             self._chart.on_drag(self._zoom)
@@ -105,7 +110,8 @@ class ValueChart:
 
     async def show(self, twin: TwinDetail | None, at_us: int | None) -> None:
         """Shows the twin as it was at a time; None is now."""
-        self._value, self._at_us = twin.values.get(self.key) if twin else None, at_us
+        self._value = twin.values.get(self.key) if twin else None
+        self._at_us = at_us
         if at_us is None and twin and self._value:
             self._newest, self._model_id = self._value, twin.model
         if at_us is None and twin:
@@ -113,7 +119,7 @@ class ValueChart:
         private = twin.private_series if twin else ()
         if at_us is not None and self._chosen is self._of_alarm:  # it would not follow the slider
             self._chosen = None
-        self._private = next((each for each in private if each.key == self.key), None)
+        self._private = next((summary for summary in private if summary.key == self.key), None)
         await self._figure.reload()
         await self._caption.reload()
 
@@ -168,7 +174,8 @@ class ValueChart:
     def _window(self) -> tuple[int | None, int | None]:
         if self._chosen:
             return self._chosen
-        length_us, newest_us = _LENGTHS_US[self._length], self._newest.time_us
+        length_us = _LENGTHS_US[self._length]
+        newest_us = self._newest.time_us
         if length_us is None:
             return None, None
         # The slider may stand in a gap, where the chart would lack the value above it.
@@ -178,7 +185,9 @@ class ValueChart:
 
     async def _open(self) -> None:
         """Chooses a period with enough readings, and with the open alarm if there is one."""
-        ask, key, newest_us = self._visit.ask, self.key, self._newest.time_us
+        ask = self._visit.ask
+        key = self.key
+        newest_us = self._newest.time_us
         since_us = await ask(plots.time_of_recent, self._id, key, _ENOUGH)
         is_free = not self._chosen and self._at_us is None
         if is_free and (spell := (await ask(backdrops.alarmed, self._id)).get(key)):
@@ -204,7 +213,8 @@ class ValueChart:
                 plots.plot_or_gaps, self._id, key, from_us=from_us, to_us=to_us, zone=zone
             )
             self._loaded = wanted, plot
-        plot, backdrop = self._loaded[1], self._backdrop
+        plot = self._loaded[1]
+        backdrop = self._backdrop
         if backdrop is None and (buckets := plot.chart.buckets):
             # Up to the newest reading, a chart stands for the present, in which it may be silent.
             end_us = None if buckets[-1].to_us > self._newest.time_us else buckets[-1].to_us
@@ -245,7 +255,9 @@ class ValueChart:
     def _episodes(self, backdrop: Backdrop) -> None:
         with elements.line(classes="note chart-keys"):
             for rule, page in backdrop.episodes.items():
-                with elements.text("", "shaded" * any(not it.not_checked for it in page.items)):
+                with elements.text(
+                    "", "shaded" * any(not spell.not_checked for spell in page.items)
+                ):
                     elements.link(rule, episodes.address(rule, self._id))
                     elements.text(f": {drawings.episodes_caption(page)}.")
 
@@ -254,13 +266,15 @@ class ValueChart:
         summary = f"✕ {drawings.corrections_caption(plot, self._words)}"
         _folded(summary, texts, plot.chart.corrections)
         # A chart draws the corrections that a table of buckets would lack.
-        elements.warnings(it for it in plot.chart.warnings if not it.startswith(EMPTY_BUCKETS))
+        elements.warnings(
+            warning for warning in plot.chart.warnings if not warning.startswith(EMPTY_BUCKETS)
+        )
 
     def _irregular(self, plot: Plot) -> None:
         """Names the irregular readings that were recorded last, for whoever has no pointer."""
-        irregular = (each for each in plot.marked if each.irregular)
-        named = sorted(irregular, key=lambda each: -each.recorded_us)[:_NAMED_MAX]
-        texts = [drawings.sentence(plot.chart, each, self._words) for each in named]
+        irregular = (reading for reading in plot.marked if reading.irregular)
+        named = sorted(irregular, key=lambda reading: -reading.recorded_us)[:_NAMED_MAX]
+        texts = [drawings.sentence(plot.chart, reading, self._words) for reading in named]
         summary = f"◆ {plural(plot.irregular, 'reading')} out of order or repeated"
         _folded(summary, texts, plot.irregular)
 
@@ -269,13 +283,14 @@ def _folded(summary: str, texts: list[str], count: int) -> None:
     """Adds one line that opens to the first of so many sentences; nothing if there are none."""
     if count:
         with elements.details(summary, "chart-fold"):
-            for each in texts:
-                elements.note(each)
+            for text in texts:
+                elements.note(text)
             elements.rest(count - len(texts))
 
 
 def _chosen_period(visit: Visit) -> Period | None:
-    from_us, to_us = bound_us(visit, "from"), bound_us(visit, "to")
+    from_us = bound_us(visit, "from")
+    to_us = bound_us(visit, "to")
     if from_us is None and to_us is None:
         return None
     return Period.of(from_us or 0, words.now_us() if to_us is None else to_us)

@@ -63,14 +63,14 @@ async def open_listed(visit: Visit, twin: TwinDetail, *, files: bool) -> list[Co
     """Returns the first of the files, or of the private values, that match the page's search."""
     wanted = visit.parameter("values").lower()
     listed = [
-        each
-        for each in twin.contents
-        if is_file(each.path) == files and wanted in path_name(each.path).lower()
+        content
+        for content in twin.contents
+        if is_file(content.path) == files and wanted in path_name(content.path).lower()
     ]
     if files:  # the newest photos come first, and have their previews
-        noted = {each.path for each in newest_notes(twin)}
-        listed = [each for each in listed if each.path not in noted]
-        listed.sort(key=lambda each: -each.number if kind_of(each.path) == "photo" else 0)
+        noted = {note.path for note in newest_notes(twin)}
+        listed = [content for content in listed if content.path not in noted]
+        listed.sort(key=lambda content: -content.number if kind_of(content.path) == "photo" else 0)
     return await contents.open_all(visit.mirror, visit.identity, listed[:LISTED_MAX])
 
 
@@ -120,8 +120,8 @@ def series_audience(series: PrivateSummary) -> None:
         elements.note(f"for {reader_names(series.readers)}{f', kept {kept}' if kept else ''}")
     if (series.readable or series.needs_extra) and series.gaps:
         with elements.details(phrases.plural(len(series.gaps), "gap")):
-            for each in gaps.warnings(series.gaps[::-1]):
-                elements.line(each, "note attention")
+            for warning in gaps.warnings(series.gaps[::-1]):
+                elements.line(warning, "note attention")
 
 
 async def _ask_holders(visit: Visit, record: Content) -> None:
@@ -159,7 +159,9 @@ def files(visit: Visit, details: Sequence[ContentDetail]) -> None:
     if not details:
         return
     aside = f"the first {LISTED_MAX}; search for others" if len(details) == LISTED_MAX else ""
-    previews = [each for each in details if _is_small_picture(each)][:_PREVIEWS_MAX]
+    previews = [content_detail for content_detail in details if _is_small_picture(content_detail)][
+        :_PREVIEWS_MAX
+    ]
     with elements.card("Files", aside):
         for detail in details:
             with elements.line(classes="entry file"):
@@ -179,8 +181,12 @@ def inline_file(visit: Visit, detail: ContentDetail) -> None:
 
 def newest_notes(twin: TwinDetail) -> list[Content]:
     """Returns the records of the notes that have a card of their own, the newest first."""
-    notes = [it for it in twin.contents if kind_of(it.path) == "note" and not it.erased]
-    return sorted(notes, key=lambda each: -each.number)[:_NOTES_MAX]
+    notes = [
+        content
+        for content in twin.contents
+        if kind_of(content.path) == "note" and not content.erased
+    ]
+    return sorted(notes, key=lambda content: -content.number)[:_NOTES_MAX]
 
 
 async def read_notes(visit: Visit, records: Sequence[Content]) -> list[Note]:
@@ -200,7 +206,7 @@ async def _text_of(visit: Visit, detail: ContentDetail) -> str | None:
     chunks = contents.chunks(visit.mirror, visit.identity, detail.record.reference)
     try:
         async with asyncio.timeout(contents.ASKING_S), aclosing(chunks):
-            return b"".join([each async for each in chunks]).decode(errors="replace")
+            return b"".join([chunk async for chunk in chunks]).decode(errors="replace")
     except TimeoutError:
         raise LedgerError(Code.CONTENT_UNAVAILABLE) from None
 
@@ -238,7 +244,8 @@ def _address(record: Content) -> str:
 
 
 def _describe(visit: Visit, detail: ContentDetail) -> None:
-    record, name = detail.record, detail.record.path.partition("/")[2]
+    record = detail.record
+    name = detail.record.path.partition("/")[2]
     if detail.refusal:
         elements.text(name)
         lock()
@@ -260,7 +267,8 @@ def _author_and_audience(visit: Visit, record: Content) -> None:
 
 def _preview(detail: ContentDetail, *, at_once: bool) -> None:
     """Adds a picture or a PDF. A browser loads neither until it is unfolded and in sight."""
-    name, source = detail.record.path.partition("/")[2], _address(detail.record)
+    name = detail.record.path.partition("/")[2]
+    source = _address(detail.record)
     with elements.details("Preview", "preview", open=at_once):
         if detail.media_type == PDF:
             Tag("iframe", loading="lazy", src=source, title=name)

@@ -48,7 +48,8 @@ class OfTwin(NamedTuple):
 def of_twin(view: View, twin_id: str) -> OfTwin:
     """Returns a twin's own predictions, and those of its first predictors."""
     predictors = [*dict.fromkeys((twin_id, *queries.predictors(view, twin_id).predictors))]
-    comparisons, others = [], predictors[1:]
+    comparisons = []
+    others = predictors[1:]
     for predictor in predictors[: 1 + _CARDS_MAX]:
         try:
             card = queries.score(view, predictor)
@@ -59,19 +60,22 @@ def of_twin(view: View, twin_id: str) -> OfTwin:
             continue
         if twin_id in (predictor, card.target.twin_id):
             comparisons.append(_comparison(view, card))
-            others = [each for each in others if each != predictor]
+            others = [other for other in others if other != predictor]
     return OfTwin(comparisons, others)
 
 
 def _comparison(view: View, card: Scorecard) -> Comparison:
-    target, from_us, to_us = card.target, card.points[0][0], card.points[-1][0]
+    target = card.target
+    from_us = card.points[0][0]
+    to_us = card.points[-1][0]
     if card.forecast:  # with what led up to it
         from_us = max(0, from_us - ((to_us - from_us) // 2 or HOUR_US))
     elif card.anomaly and card.anomaly.events:
         to_us = max(to_us, card.anomaly.events[-1].time_us)
     if not card.readable:
         return Comparison(card, None, (from_us, to_us))
-    key, model = SERIES_PREFIX + target.series, vocabulary.of_twin(view, target.twin_id)
+    key = SERIES_PREFIX + target.series
+    model = vocabulary.of_twin(view, target.twin_id)
     plot = plots.plot(view, target.twin_id, key, from_us=from_us, to_us=to_us + 1, unit=card.unit)
     if plot.chart.buckets and not plot.points:
         from_us = min(from_us, plot.chart.buckets[0].from_us)
@@ -86,8 +90,8 @@ def cards(answer: OfTwin) -> None:
         _card(comparison)
     if answer.others:
         with elements.card("Predictors"), elements.line(classes="beside"):
-            for each in answer.others[:_NAMED_MAX]:
-                elements.twin_link(each)
+            for other in answer.others[:_NAMED_MAX]:
+                elements.twin_link(other)
             if len(answer.others) > _NAMED_MAX:
                 elements.note("and more")
 
@@ -148,14 +152,19 @@ def _anomaly(comparison: Comparison, readings: Drawing, score: AnomalyScore) -> 
         alarms = plural(len(score.alarms_us), "alarm")
         undecided = f"; {score.waiting:,} undecided" if score.waiting else ""
         elements.figure(f"{score.false_alarms:,}", f"false among {alarms}{undecided}")
-    events_us, span_us = [each.time_us for each in score.events], comparison.span_us
+    events_us = [event.time_us for event in score.events]
+    span_us = comparison.span_us
     chart = TimeChart(f"Readings of {comparison.name} over time", low=True)
     chart.draw(readings, span_us=span_us, marks_us=events_us)
     chart = TimeChart("The anomaly score over time", low=True, colour=charts.PREDICTED_COLOUR)
     threshold = card.predictions[0].threshold
     chart.show(_thinned(card), span_us=span_us, marks_us=events_us, level=threshold)
     scores = dict(card.points)
-    chart.dots((each, scores[each]) for each in score.alarms_us[-_POINTS_MAX:] if each in scores)
+    chart.dots(
+        (alarm_us, scores[alarm_us])
+        for alarm_us in score.alarms_us[-_POINTS_MAX:]
+        if alarm_us in scores
+    )
     elements.note(
         f"Above: {comparison.name}. Below: its score, with a dot where it raised an alarm."
         f" Upright lines are recorded events ({target.events}), which must follow an alarm within"
@@ -195,9 +204,9 @@ def _sources(card: Scorecard) -> None:
     with elements.fact("Model"):
         elements.text(f"{newest.model.name}, ")
         elements.text(newest.model.sha256.hex()[:12], "quiet").set(title=newest.model.sha256.hex())
-        if earlier := len({each.model for each in card.predictions}) - 1:
+        if earlier := len({prediction.model for prediction in card.predictions}) - 1:
             elements.text(f", and {earlier:,} before it")
-    checks = Counter(each.input_check for each in card.predictions)
+    checks = Counter(prediction.input_check for prediction in card.predictions)
     with elements.fact("Input"):
         if differing := checks[InputCheck.DIFFERS]:
             elements.badge(f"not what the ledger had, in {differing:,}", "attention")

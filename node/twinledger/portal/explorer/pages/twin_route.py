@@ -29,7 +29,8 @@ def _draw(answer: tuple[Route, Map, Background | None] | None) -> None:
     if answer is None:
         return
     route, plan, land = answer
-    title, name = "Route" if route.is_moving else "Position", words.key(route.source.keys[0])
+    title = "Route" if route.is_moving else "Position"
+    name = words.key(route.source.keys[0])
     is_plain = route.source.keys[1:] or name.lower() == "position"
     with elements.card(title, "" if is_plain else f"by its value “{name}”", "route-card"):
         whereabouts(route, None)
@@ -40,7 +41,7 @@ def _draw(answer: tuple[Route, Map, Background | None] | None) -> None:
 
 def whereabouts(route: Route, at_us: int | None) -> None:
     """Adds `Near Kassel, Germany, 3 Jan 14:00 CET`, if the route has a position by a time."""
-    fixes = [each for each in route.fixes if at_us is None or each.time_us <= at_us]
+    fixes = [fix for fix in route.fixes if at_us is None or fix.time_us <= at_us]
     if fixes and route.source.geographic:
         (time_us, point), text = fixes[-1], words.position(fixes[-1].point)
         with elements.line():

@@ -58,11 +58,11 @@ def load(view: View, query: Query) -> Table:
     if query.sort == BY_CONDITION:
         twin_ids, cursor = _troubled_first(view, where, urgent.twin_ids, query.after)
         page = listing(replace(where, twin_ids=tuple(twin_ids)) if twin_ids else where)
-        items = [it for each in twin_ids for it in page.items if it.id == each]
+        items = [twin for twin_id in twin_ids for twin in page.items if twin.id == twin_id]
         page = replace(page, items=tuple(items), next=cursor)
     else:
         page = listing(where, sort=query.sort, after=query.after)
-    described = conditions.of_twins(view, [each.id for each in page.items])
+    described = conditions.of_twins(view, [twin.id for twin in page.items])
     return Table(query, page, twins.count(view, where, most=_COUNTED_MAX), urgent, described)
 
 
@@ -79,9 +79,10 @@ def _troubled_first(
     skipped = len(first) if last_id else int(count)
     twin_ids = [*first[skipped : skipped + _PAGE + 1]]
     if len(twin_ids) <= _PAGE:
-        start, known = sorting.Position(sorting.UNORDERED, last_id) if last_id else None, {*first}
+        start = sorting.Position(sorting.UNORDERED, last_id) if last_id else None
+        known = {*first}
         rest = sorting.following(view, where, "id", start, len(first) + _PAGE + 1)
-        twin_ids += [each.twin_id for each in rest if each.twin_id not in known]
+        twin_ids += [position.twin_id for position in rest if position.twin_id not in known]
     if len(twin_ids) <= _PAGE:
         return twin_ids, None
     is_troubled = skipped + _PAGE <= len(first)
@@ -112,8 +113,8 @@ def _count_and_file(table: Table) -> None:
         count += f"; {'at least ' * has_more}{len(urgent):,} in need of attention"
     # In the ledger's form, which has no commas.
     columns = [*map(escape_path, query.columns)]
-    columns += ["id:name"] * any(twin_name(each.id) != each.id for each in items)
-    columns += [filters.CUSTODIAN] * any(each.custodian != each.owner for each in items)
+    columns += ["id:name"] * any(twin_name(twin.id) != twin.id for twin in items)
+    columns += [filters.CUSTODIAN] * any(twin.custodian != twin.owner for twin in items)
     sort = "id" if query.sort == BY_CONDITION else query.sort
     export = [*query.terms, ("sort", sort), ("format", "csv"), ("columns", ",".join(columns))]
     with elements.note(f"{count}. "):
@@ -147,14 +148,19 @@ def _rows(visit: Visit, table: Table) -> None:
             with cell(), elements.line(twin.custodian):
                 if twin.custodian != twin.owner:
                     elements.note(f"owner: {twin.owner}")
-            for paths in [[it] for it in query.columns] if query.has_columns else [query.columns]:
+            for paths in (
+                [[column] for column in query.columns] if query.has_columns else [query.columns]
+            ):
                 with cell():
                     _first_value(visit, twin, it, paths, is_named=not query.has_columns)
 
 
 def _title(table: Table, path: str) -> str:
     """Returns a column's name in the model of the first twin that has a value there."""
-    twin = next((each for each in table.page.items if path in each.values), table.page.items[0])
+    twin = next(
+        (listed_twin for listed_twin in table.page.items if path in listed_twin.values),
+        table.page.items[0],
+    )
     return table.described[twin.id].model.name(path)
 
 
@@ -162,7 +168,7 @@ def _first_value(
     visit: Visit, twin: ListedTwin, it: Described, paths: Sequence[str], *, is_named: bool
 ) -> None:
     value: Value | None = next((twin.values[x] for x in paths if x in twin.values), None)
-    key = value.key if value else next((each for each in paths if each in twin.private), None)
+    key = value.key if value else next((path for path in paths if path in twin.private), None)
     if key is None:
         return
     with elements.line():

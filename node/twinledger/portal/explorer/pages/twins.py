@@ -56,14 +56,15 @@ def load_facets(view: View, model: str) -> Facets:
         view, filters.parse(filters.with_subtypes([("model", model)] if model else []))
     )
     ordered = sorted(
-        quantities[:_OPTIONS_MAX], key=lambda each: (not is_series(each.key), each.key)
+        quantities[:_OPTIONS_MAX], key=lambda quantity: (not is_series(quantity.key), quantity.key)
     )
     owners = holding_field.members_of(view)
     used = facets.models_in_use(view)
-    counts, listed = {each.model: each.twins for each in used}, used[:_OPTIONS_MAX]
+    counts = {use.model: use.twins for use in used}
+    listed = used[:_OPTIONS_MAX]
     if model in model_scope.parents(view) and model not in counts:  # only its subtypes have twins
         listed += (ModelInUse(model, vocabulary.of_model(view, model).label, 0),)
-    with_subtypes = tuple(_as_choice(view, each, counts) for each in listed)
+    with_subtypes = tuple(_as_choice(view, use, counts) for use in listed)
     return Facets(with_subtypes, owners, ordered, holding_field.has_custody(view))
 
 
@@ -91,7 +92,7 @@ def model_names(choices: Facets) -> dict[str, str]:
         stem, _, version = model.partition(";")
         if not namesakes[1:]:
             return names[model]
-        are_versions = all(each.startswith(f"{stem};") for each in namesakes)
+        are_versions = all(namesake.startswith(f"{stem};") for namesake in namesakes)
         return f"{names[model]}, from version {version}" if are_versions else model
 
     return {x.model: f"{unique(x.model)} ({x.twins:,})" for x in choices.models if x.model}
@@ -99,7 +100,8 @@ def model_names(choices: Facets) -> dict[str, str]:
 
 def kinds(visit: Visit, choices: Facets) -> None:
     """Adds the most used models as links. Choosing one drops the order and the columns."""
-    chosen, names = visit.parameter("model"), model_names(choices)
+    chosen = visit.parameter("model")
+    names = model_names(choices)
     models = dict(islice(names.items(), _CHIPS_MAX))
     if chosen:
         models[chosen] = names.get(chosen, chosen)
@@ -114,13 +116,16 @@ def kinds(visit: Visit, choices: Facets) -> None:
 
 def model_and_owner(visit: Visit, choices: Facets, *, is_past: bool = False) -> None:
     """Adds the choices of who has twins to a form, and of a model if `kinds` lacks some."""
-    model, models, owner = visit.parameter("model"), model_names(choices), visit.parameter("owner")
+    model = visit.parameter("model")
+    models = model_names(choices)
+    owner = visit.parameter("owner")
     if len(models) > _CHIPS_MAX:
         elements.choice("Kind", "model", {"": "All", **models, **_kept(model, models)}, model)
     elif model:
         Tag("input", type="hidden", name="model", value=model)
     owners = {name: name for name in choices.owners}
-    today, custodian = " today" * is_past, visit.parameter("custodian")
+    today = " today" * is_past
+    custodian = visit.parameter("custodian")
     elements.choice(f"Owner{today}", "owner", {"": "All", **owners, **_kept(owner, owners)}, owner)
     if custodian or (choices.has_custody and not is_past):
         options = {"": "Anybody", **owners, **_kept(custodian, owners)}
@@ -140,18 +145,23 @@ def switch(visit: Visit, title: str, path: str) -> None:
 
 def _query(visit: Visit, choices: Facets) -> twin_table.Query:
     """Returns the query of the address. Without chosen columns, those of the filter come first."""
-    terms, after = chosen_terms(visit), visit.parameter("after") or None
+    terms = chosen_terms(visit)
+    after = visit.parameter("after") or None
     is_by_id = after and not _OWN_CURSOR.match(after)  # as in an address without an order
     sort = visit.parameter("sort", "id" if is_by_id else BY_CONDITION)
     if chosen := visit.parameter("columns"):
         columns = [*dict.fromkeys(filter(None, chosen.split(",")))]
         return twin_table.Query(terms, sort, columns, True, after)
-    asked = [each.path for each in filters.parse(terms).conditions] + [sort.removeprefix("-")]
+    asked = [condition.path for condition in filters.parse(terms).conditions] + [
+        sort.removeprefix("-")
+    ]
     columns = [path for path in dict.fromkeys(asked) if path not in ("id", BY_CONDITION)]
-    keys = [each.key for each in choices.quantities]
+    keys = [quantity.key for quantity in choices.quantities]
     # An object that some twins have field by field would be a column with a warning.
     usual = [key for key in keys if not any(each.startswith(f"{key}/") for each in keys)]
-    columns += [key for key in usual if not any(key in filters.keys_of(each) for each in columns)]
+    columns += [
+        key for key in usual if not any(key in filters.keys_of(column) for column in columns)
+    ]
     is_one_kind = bool(visit.parameter("model")) or len(choices.models) == 1
     most = _COLUMNS_OF_A_MODEL if is_one_kind else _CANDIDATES
     return twin_table.Query(terms, sort, columns[:most], is_one_kind, after)
@@ -160,7 +170,8 @@ def _query(visit: Visit, choices: Facets) -> twin_table.Query:
 async def show(visit: Visit) -> None:
     """Fills the page."""
     choices = await visit.ask(load_facets, visit.parameter("model"))
-    query, may_create = _query(visit, choices), await creating.may_create(visit)
+    query = _query(visit, choices)
+    may_create = await creating.may_create(visit)
     with frame.heading(visit.parameter("view", "Twins")).actions:
         if may_create:
             creating.link(visit.parameter("model"))
@@ -181,8 +192,10 @@ async def show(visit: Visit) -> None:
 
     async def load() -> twin_table.Table:
         table = await visit.ask(twin_table.load, query)
-        values = ((twin.id, it) for twin in table.page.items for it in twin.values.values())
-        await visit.reload_after_loss((twin, it.key) for twin, it in values if it.segment_height)
+        values = ((twin.id, value) for twin in table.page.items for value in twin.values.values())
+        await visit.reload_after_loss(
+            (twin, value.key) for twin, value in values if value.segment_height
+        )
         return table
 
     region = Region("twins", load, partial(twin_table.draw, visit))
@@ -216,8 +229,8 @@ def _columns_form(
         else:
             visit.go_to(visit.address(columns=columns))
 
-    ticked = [escape_path(each) for each in query.columns if query.has_columns]
-    names = {each.key: _quantity_name(each) for each in choices.quantities}
+    ticked = [escape_path(column) for column in query.columns if query.has_columns]
+    names = {quantity.key: _quantity_name(quantity) for quantity in choices.quantities}
     with Tag("form", "stack close") as form:
         with Tag("fieldset", "ticks", aria_label="Columns"):
             for key in dict.fromkeys([*ticked, *names]):

@@ -220,7 +220,7 @@ class _Audit:
     def _watch_journals(self, replay: Replay, applied: int) -> None:
         """Has the chain's journals compared with each block as the replay stores it."""
         try:
-            filled = {each.parent.name for each in (self.folder / "chain").glob("*/*.data")}
+            filled = {path.parent.name for path in (self.folder / "chain").glob("*/*.data")}
             journals = open_journals(self.folder / "chain", applied)
             for journal in journals:
                 journal.check()

@@ -75,8 +75,8 @@ def journal_differences(
     if height in replaced.heights:
         comparable = Tolerance(replay.database, replay.start).replaced
         expected, stored = (
-            dict(starmap(comparable, each.block(height).items()))
-            for each in (replay.chain.replaced, replaced)
+            dict(starmap(comparable, reader.block(height).items()))
+            for reader in (replay.chain.replaced, replaced)
         )
         for key in sorted(expected.keys() | stored.keys()):
             if expected.get(key) != stored.get(key):
@@ -121,7 +121,8 @@ class _Cursor:
 
     def unreadable(self) -> Iterator[Finding]:
         """Yields the ranges that could not be read since the previous call."""
-        pending, self._unreadable = self._unreadable, []
+        pending = self._unreadable
+        self._unreadable = []
         yield from pending
 
     def _advance(self) -> None:

@@ -160,10 +160,8 @@ def _due(chain: ChainReader, member: str) -> Iterator[tuple[Reference, int]]:
     """Yields every version that the member should have, with its number."""
     for key in chain.scan_index(HELD, f"{member}/".encode()):
         twin_id, _, path = key.decode().partition("/")
-        content, prefix = (
-            find_content(chain, twin_id, path),
-            versions_prefix(twin_id, path),
-        )
+        content = find_content(chain, twin_id, path)
+        prefix = versions_prefix(twin_id, path)
         for version_key, raw in chain.scan(prefix):
             version = ContentVersion.decode(raw)
             if content is not None and may_hold(content, member, version.number):

@@ -50,7 +50,8 @@ def drill_folder(folder: Path, *, scratch: Path | None = None) -> Iterator[Exerc
     """
     folder = folder.resolve()
     with held(folder), work_folder(folder, scratch) as work:
-        opened, damaged = work / "opened", work / "damaged"
+        opened = work / "opened"
+        damaged = work / "damaged"
         copy_folder(folder, opened)
         for damage in damages(folder, opened):
             copy_folder(folder, damaged)

@@ -84,7 +84,9 @@ class _BookChecker:
     """Checks the records of one head book."""
 
     def __init__(self, book: View, chain: ChainReader, chain_id: bytes) -> None:
-        self._book, self._chain, self._chain_id = book, chain, chain_id
+        self._book = book
+        self._chain = chain
+        self._chain_id = chain_id
         self._changes = {change.size: change for change in set_changes(chain)}
         self._kinds: dict[bytes, Callable[[bytes, bytes], None]] = {
             NEWEST_KEY: self._newest,
@@ -96,7 +98,8 @@ class _BookChecker:
 
     def record(self, key: bytes, record: bytes) -> Iterator[Finding]:
         """Yields the fault in one record, if it has one."""
-        description, height = name_head_record(key), None
+        description = name_head_record(key)
+        height = None
         try:
             check_record(key, record)
             height = self._height(key, record)
@@ -134,7 +137,7 @@ class _BookChecker:
     def _opening(self) -> int:
         """Returns the size at which the epoch opened; the recovery covers certificates up to it."""
         changes = self._changes.values()
-        opened = [each.size for each in changes if each.before.epoch != each.after.epoch]
+        opened = [change.size for change in changes if change.before.epoch != change.after.epoch]
         return max(opened, default=0)
 
     def _height(self, key: bytes, record: bytes) -> int | None:

@@ -112,7 +112,8 @@ class Replay:
     def _prepared(self, entry: Entry) -> tuple[Block, list[Future[Prepared]]]:
         """Starts preparing a block under the current limits; execution redoes it if they change."""
         block = Block.of(entry)
-        limits, chain_id = limits_of(self.chain), self.genesis.chain_id
+        limits = limits_of(self.chain)
+        chain_id = self.genesis.chain_id
         transactions = block.within(limits)
         return block, [self.checks.submit(prepare, raw, limits, chain_id) for raw in transactions]
 

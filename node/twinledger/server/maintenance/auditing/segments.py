@@ -40,7 +40,7 @@ _INCOMPLETE: Final = "is incomplete"
 def held_collections(chain: ChainReader, member: str) -> Iterator[Collection]:
     """Yields the collections of which a member is a holder."""
     collections = (Collection.decode(raw) for _, raw in chain.scan(COLLECTIONS))
-    return (each for each in collections if is_holder(each.readers, member))
+    return (collection for collection in collections if is_holder(collection.readers, member))
 
 
 @dataclass(slots=True)
@@ -74,10 +74,12 @@ class SegmentAudit:
         if entries is None:
             self._report("the list of segments", day, "is incomplete or altered")
         sources: list[Source] = [*record.seals, *(entries or ())]
-        titles = {file_id(day, each).name: _title(each) for each in sources}
-        sound, present = dict[str, Copy](), self.store.names(day)
+        titles = {file_id(day, source).name: _title(source) for source in sources}
+        sound = dict[str, Copy]()
+        present = self.store.names(day)
         for name in sorted(present):
-            title, copy = titles.get(name), self.store.named(day, name)
+            title = titles.get(name)
+            copy = self.store.named(day, name)
             problem = self._problem(copy, name) if copy else "lacks its key or its bytes"
             if copy and problem in ("", _ERASED):
                 sound[name] = copy
@@ -86,7 +88,7 @@ class SegmentAudit:
             self.checked += 1
         replaced = set[int]()
         for seal in record.seals:
-            is_disputed = self.store.member in {member_of(each) for each in seal.disputed}
+            is_disputed = self.store.member in {member_of(identity) for identity in seal.disputed}
             if not is_disputed and (copy := sound.get(file_id(day, seal).name)):
                 with suppress_codes(Code.BAD_SEGMENT):
                     omitted = missing_segments(open_copy(copy.label, copy.read))
@@ -132,6 +134,6 @@ def _lack(file: SegmentFile, lost: set[int], *, is_partial: bool) -> str:
         if page is None:
             if is_partial:  # otherwise it was unreadable in its author's file too
                 return _INCOMPLETE
-        elif any(each.blank and slot_of(each.key) not in lost for each in page.leaves):
+        elif any(leaf.blank and slot_of(leaf.key) not in lost for leaf in page.leaves):
             return _INCOMPLETE
     return ""

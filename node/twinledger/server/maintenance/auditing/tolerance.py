@@ -53,7 +53,8 @@ class Tolerance:
 
     def allows(self, key: bytes, value: bytes | None, record: bytes | None) -> bool:
         """Returns whether the node may have `record` where `value` is expected; None is absent."""
-        kind, height = key[:1], name_record(key, value or record or b"").height
+        kind = key[:1]
+        height = name_record(key, value or record or b"").height
         old = height is not None and height <= self.start
         if key == RECEIPTS_FROM_KEY:
             return True  # the audit checks this record against the receipts themselves
@@ -85,7 +86,7 @@ class Tolerance:
         """
         record = self.expected.get(receipts_key(height))
         receipts = decode_receipts(record)[0] if record else ()
-        if any(Receipt.decode(each).transaction_id == history_id for each in receipts):
+        if any(Receipt.decode(receipt).transaction_id == history_id for receipt in receipts):
             return False
         record = self.expected.get(block_updates_key(height))
         updates = decode_block_updates(height, record) if record else ()
@@ -124,4 +125,4 @@ def _same_refusals(record: bytes, other: bytes) -> bool:
         one, two = (decode_refusals(decode_receipts(each)[1]) for each in (record, other))
     except LedgerError:
         return False
-    return [each.index for each in one] == [each.index for each in two]
+    return [refusal.index for refusal in one] == [refusal.index for refusal in two]

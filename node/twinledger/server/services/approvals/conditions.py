@@ -54,8 +54,10 @@ def conditions(
     visibility: Visibility[ChainReader], approval: ApprovalRecord
 ) -> Iterator[pb.TwinCondition]:
     """Yields the condition of each twin that the caller receives, or may read all of."""
-    state, moves = visibility.state, moves_in(approval.messages())
-    history, deadline = _History(state), time.thread_time() + SEARCH_SECONDS_MAX
+    state = visibility.state
+    moves = moves_in(approval.messages())
+    history = _History(state)
+    deadline = time.thread_time() + SEARCH_SECONDS_MAX
     for position, move in enumerate(moves):
         twin = find_twin(state, move.twin_id)
         if twin is None or (viewer := condition_rights(visibility, approval, twin, move)) is None:
@@ -63,7 +65,8 @@ def conditions(
         condition = pb.TwinCondition(twin_id=twin.twin_id)
         if not move.container and position < _TWINS_WITH_VALUES_MAX and viewer.shows(twin):
             condition.values.CopyFrom(_values(state, viewer, twin))
-        alarms, now = _Alarms.of(state, twin), time.thread_time()
+        alarms = _Alarms.of(state, twin)
+        now = time.thread_time()
         history.search(alarms, twin, (deadline - now) / (len(moves) - position))
         _add_alarms(condition, alarms, viewer)
         if move.is_sale:
@@ -107,9 +110,11 @@ def _parts_left(
 
 
 def _raising_rules(state: ChainReader, twin: TwinRecord) -> list[Definition]:
-    versions = (state.get(version_key(each)) or b"" for each in binding_rules(state, twin))
+    versions = (state.get(version_key(rule)) or b"" for rule in binding_rules(state, twin))
     rules = (VersionRecord.decode(raw).definition for raw in versions)
-    return [it for it in rules if any(each.kind is ActionKind.RAISE for each in it.actions)]
+    return [
+        rule for rule in rules if any(action.kind is ActionKind.RAISE for action in rule.actions)
+    ]
 
 
 def _is_beyond_ledger(rule: Definition) -> bool:
@@ -138,7 +143,7 @@ class _Alarms:
         """Returns those of a twin before the search. A private alarm outlasts its rule."""
         rules = _raising_rules(state, twin)
         is_private = tallies.private_bytes(state, twin.twin_id) > 0
-        timed = (series_read_by(it) for it in rules if it.second and it.second.duration_us)
+        timed = (series_read_by(rule) for rule in rules if rule.second and rule.second.duration_us)
         series = {name: CALENDAR_END_US for each in timed for name in each}
         return _Alarms(is_private or any(map(_is_beyond_ledger, rules)), series)
 
@@ -154,7 +159,7 @@ class _Alarms:
             if batch.series in self.timed:
                 self.may_lack_some |= batch.times_us[-1] >= self.timed[batch.series]
                 # A null ends the ledger's run, but not a mirror's episode.
-                self.may_lack_some |= any(each.HasField("null_value") for each in batch.values)
+                self.may_lack_some |= any(value.HasField("null_value") for value in batch.values)
                 self.timed[batch.series] = min(self.timed[batch.series], batch.times_us[0])
 
     def add(self, update: TwinUpdate) -> None:
@@ -179,11 +184,12 @@ class _Alarms:
 def _add_alarms(
     condition: pb.TwinCondition, alarms: _Alarms, viewer: Visibility[StateView]
 ) -> None:
-    every, twin_id = [*alarms.by_name.values()], TwinId(condition.twin_id)
-    readable = [each for each in every if viewer.reads(twin_id, f"{EVENTS}/{each.name}")]
-    condition.alarms.extend(sorted(readable[:_NAMES_MAX], key=lambda each: each.name))
+    every = [*alarms.by_name.values()]
+    twin_id = TwinId(condition.twin_id)
+    readable = [alarm for alarm in every if viewer.reads(twin_id, f"{EVENTS}/{alarm.name}")]
+    condition.alarms.extend(sorted(readable[:_NAMES_MAX], key=lambda alarm: alarm.name))
     condition.has_hidden_alarms = len(condition.alarms) < len(every)
-    condition.alarm_height = max((each.height for each in every), default=0)
+    condition.alarm_height = max((alarm.height for alarm in every), default=0)
     condition.unchecked_before_us = alarms.unchecked_before_us
     condition.has_mirror_alarms = alarms.may_lack_some
 
@@ -193,11 +199,14 @@ class _History:
 
     def __init__(self, state: ChainReader) -> None:
         self._state = state
-        self._receipts, self._block = lru_cache(64)(state.receipts), lru_cache(4)(state.block)
+        self._receipts = lru_cache(64)(state.receipts)
+        self._block = lru_cache(4)(state.block)
 
     def search(self, alarms: _Alarms, twin: TwinRecord, seconds: float) -> None:
         """Reads a twin's updates for so much CPU time, and its samples for half of that."""
-        height, last, began = self._state.applied_height or 0, twin.version, time.thread_time()
+        height = self._state.applied_height or 0
+        last = twin.version
+        began = time.thread_time()
         with suppress_codes(Code.PRUNED):
             for location in self._newest_first(twin):
                 spent = time.thread_time() - began
@@ -205,7 +214,8 @@ class _History:
                     break
                 alarms.may_lack_some |= bool(alarms.timed) and spent > seconds / 2
                 self._add(alarms, twin, location)
-                height, last = location.height, last - 1
+                height = location.height
+                last = last - 1
         if last:
             alarms.unchecked_before_us = self._state.header(height).time_us
 
@@ -213,7 +223,7 @@ class _History:
         for last in range(twin.version, 0, -_UPDATES_AT_ONCE):
             after = max(last - _UPDATES_AT_ONCE, 0)
             page = self._state.updates(twin.twin_id, after, last - after)
-            yield from reversed([each for each in page if each.version <= last])
+            yield from reversed([location for location in page if location.version <= last])
             if not page or page[0].version > after + 1:
                 return
 

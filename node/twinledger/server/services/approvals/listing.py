@@ -22,7 +22,8 @@ def list_approvals(
     """Returns a page. Hidden approvals count towards its size, so that its cost is bounded."""
     state, room = visibility.state, _PAGE_BYTES
     page = pb.ListApprovalsResponse(height=state.applied_height or 0)
-    size, numbers = page_size(request.page_size), _numbers(request, visibility)
+    size = page_size(request.page_size)
+    numbers = _numbers(request, visibility)
     for position, number in enumerate(numbers):
         if position == size or room < 0:
             page.next_before_number = number + 1
@@ -48,7 +49,7 @@ def _numbers(
         for member in load_consortium(state).members
         for entry in approvals.load_open_list(state, member.name, visibility.time_us)
     ]
-    return sorted((each for each in numbers if each <= first), reverse=True)
+    return sorted((number for number in numbers if number <= first), reverse=True)
 
 
 def listed(approval: ApprovalRecord, visibility: Visibility[ChainReader]) -> pb.ListedApproval:

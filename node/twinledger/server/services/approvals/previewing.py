@@ -80,13 +80,14 @@ def _signers(
     approval: ApprovalRecord, asker: IdentityRecord, visibility: Visibility[ChainReader]
 ) -> dict[str, IdentityRecord]:
     """Returns by party who would sign: the caller, who has approved, or else who could."""
-    own, signers = approval.seat_of(visibility.reader), dict[str, IdentityRecord]()
+    own = approval.seat_of(visibility.reader)
+    signers = dict[str, IdentityRecord]()
     for position, seat in enumerate(approval.seats):
         approved = approver(visibility.state, seat, visibility.time_us)
         if signer := visibility.reader if position == own else approved:
             signers[seat.party] = signer
     free = [Subject.parse(it.party) for it in approval.seats if not it.declined]
-    for party in sorted(free, key=lambda each: (not each.identity, not each.role)):
+    for party in sorted(free, key=lambda subject: (not subject.identity, not subject.role)):
         taken = [asker, *signers.values()]
         if party.text not in signers and (
             signer := stand_in(visibility.state, party, taken, visibility.time_us)
@@ -98,8 +99,9 @@ def _signers(
 def _binding_changes(
     visibility: Visibility[ChainReader], approval: ApprovalRecord
 ) -> Iterator[pb.BindingChange]:
-    state, messages = visibility.state, approval.messages()
-    for twin in filter(None, (find_twin(state, each) for each in approval.twins)):
+    state = visibility.state
+    messages = approval.messages()
+    for twin in filter(None, (find_twin(state, twin_id) for twin_id in approval.twins)):
         ending, starting = changed_bindings(state, twin, messages)
         if (ending or starting) and visibility.shows_rules_of(twin, approval):
             for rule in (*ending, *starting):
@@ -111,12 +113,10 @@ def _preview_new(
 ) -> pb.PreviewApprovalResponse:
     state, asker = visibility.state, visibility.reader
     approval = _draft(request, visibility)
-    parties, signers = (
-        [seat.party for seat in approval.seats],
-        _signers(approval, asker, visibility),
-    )
+    parties = [seat.party for seat in approval.seats]
+    signers = _signers(approval, asker, visibility)
     if len(signers) < approval.required:
-        empty = ", ".join(each for each in parties if each not in signers)
+        empty = ", ".join(party for party in parties if party not in signers)
         raise LedgerError(Code.BAD_APPROVAL, f"nobody but the asker could approve for {empty}")
     response = pb.PreviewApprovalResponse(
         height=state.applied_height or 0,
@@ -141,15 +141,17 @@ def _draft(
     request: pb.PreviewApprovalRequest, visibility: Visibility[ChainReader]
 ) -> ApprovalRecord:
     """Returns the approval that the caller is about to ask for, as far as a preview needs it."""
-    limits, asker = load_consortium(visibility.state).limits, visibility.reader
+    limits = load_consortium(visibility.state).limits
+    asker = visibility.reader
     size = sum(map(len, request.operations))
     if size > limits.max_transaction_bytes or len(request.operations) > limits.max_operations:
         raise LedgerError(Code.APPROVAL_TOO_LARGE, "it does not fit a transaction")
     messages = [read_message(Operation, raw) for raw in request.operations]
-    for each in messages:
-        read_operation(each, limits)
-    messages = [each for each in messages if not each.HasField("recount_samples")]
-    parties, required = [*request.parties], len(request.parties)
+    for message in messages:
+        read_operation(message, limits)
+    messages = [operation for operation in messages if not operation.HasField("recount_samples")]
+    parties = [*request.parties]
+    required = len(request.parties)
     if not parties:
         parties, required = needed_parties(visibility, messages)
     if len(parties) >= limits.max_authors:
@@ -161,7 +163,7 @@ def _draft(
         asked=Answer(True, asker.public_key, "", origin),
         reason="",
         lifetime_us=0,
-        operations=tuple(each.SerializeToString() for each in messages),
+        operations=tuple(operation.SerializeToString() for operation in messages),
         twins=tuple(sorted(set(filter(None, map(updated_twin, messages))))),
         seats=tuple(map(Seat, parties)),
         required=required,
@@ -185,7 +187,7 @@ def _unreadable_for(
     signers: dict[str, IdentityRecord],
     visibility: Visibility[ChainReader],
 ) -> Iterator[str]:
-    sees_policies = all(visibility.sees_rule(each, WHOLE_TWIN, ()) for each in approval.twins)
+    sees_policies = all(visibility.sees_rule(twin, WHOLE_TWIN, ()) for twin in approval.twins)
     state = visibility.state if sees_policies else _WithoutPolicies(visibility.state)
     for text, signer in signers.items():
         party = Subject.parse(text)

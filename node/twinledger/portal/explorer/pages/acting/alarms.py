@@ -65,28 +65,30 @@ def _listed(
 ) -> Listed:
     if singly:
         alarms = queries.page(view, where, limit=limit, after=after)
-        groups = tuple(AlarmGroup(1, each) for each in alarms.items)
+        groups = tuple(AlarmGroup(1, alarm) for alarm in alarms.items)
         cursor, warnings = alarms.next, alarms.warnings
     else:
         page = queries.groups(view, where, limit=limit, after=after)
-        groups, cursor, warnings = page.items, page.next, page.warnings
+        groups = page.items
+        cursor = page.next
+        warnings = page.warnings
     return replace(_described(view, groups), cursor=cursor, warnings=warnings)
 
 
 def _described(view: View, groups: Sequence[AlarmGroup]) -> Listed:
     alarms = [group.newest for group in groups]
-    retired = details.retired_among(view, [each.twin_id for each in alarms])
-    keys = {(each.twin_id, each.name) for each in alarms if each.state is AlarmState.OPEN}
-    closable = frozenset(each for each in keys if queries.may_close(view, *each))
+    retired = details.retired_among(view, [alarm.twin_id for alarm in alarms])
+    keys = {(alarm.twin_id, alarm.name) for alarm in alarms if alarm.state is AlarmState.OPEN}
+    closable = frozenset(key for key in keys if queries.may_close(view, *key))
     files = {
-        (each.twin_id, each.version): ContentDetail(record)
-        for each in alarms
-        if (record := closing.file_of(view, each))
+        (alarm.twin_id, alarm.version): ContentDetail(record)
+        for alarm in alarms
+        if (record := closing.file_of(view, alarm))
     }
     by_rules = [
-        (each.twin_id, each.version)
-        for each in alarms
-        if each.rule and each.firings and not each.correction
+        (alarm.twin_id, alarm.version)
+        for alarm in alarms
+        if alarm.rule and alarm.firings and not alarm.correction
     ]
     corrections = {each: corrected.of_alarm(view, *each) for each in by_rules}
     custodians = {
@@ -95,9 +97,11 @@ def _described(view: View, groups: Sequence[AlarmGroup]) -> Listed:
         for leg in custody.of_twin(view, twin_id, limit=1).items
     }
     triggers = {
-        (it.twin_id, it.rule): conditions.trigger(view, it, vocabulary.of_twin(view, it.twin_id))
-        for it in (each.current for each in groups)
-        if it.rule
+        (alarm.twin_id, alarm.rule): conditions.trigger(
+            view, alarm, vocabulary.of_twin(view, alarm.twin_id)
+        )
+        for alarm in (alarm_group.current for alarm_group in groups)
+        if alarm.rule
     }
     return Listed(groups, None, (), retired, closable, files, corrections, triggers, custodians)
 
@@ -105,12 +109,15 @@ def _described(view: View, groups: Sequence[AlarmGroup]) -> Listed:
 def of_groups(view: View, keys: Sequence[tuple[str, str]]) -> Listed:
     """Returns the open groups with these twins and names."""
     filters = (AlarmFilter(twin_id=twin_id, name=name) for twin_id, name in keys)
-    return _described(view, [it for each in filters for it in queries.groups(view, each).items])
+    return _described(
+        view,
+        [group for topic_filter in filters for group in queries.groups(view, topic_filter).items],
+    )
 
 
 async def _with_files(visit: Visit, listing: Awaitable[Listed]) -> Listed:
     listed = await listing
-    records = [each.record for each in listed.files.values()]
+    records = [file.record for file in listed.files.values()]
     opened = await contents.open_all(visit.mirror, visit.identity, records)
     return replace(listed, files=dict(zip(listed.files, opened, strict=True)))
 
@@ -175,8 +182,8 @@ def holds(group: AlarmGroup) -> bool:
 
 def entries(visit: Visit, listed: Listed, *, names_twin: bool) -> None:
     """Adds the groups whose cause goes on, and then the others."""
-    for each in sorted(listed.groups, key=lambda group: not holds(group)):
-        entry(visit, each, listed, names_twin=names_twin)
+    for alarm_group in sorted(listed.groups, key=lambda group: not holds(group)):
+        entry(visit, alarm_group, listed, names_twin=names_twin)
 
 
 def entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool) -> None:
@@ -220,7 +227,7 @@ def _episode(alarm: RaisedAlarm, trigger: Trigger) -> None:
 
 
 def _holders(alarm: RaisedAlarm, present: str | None, *, names_present: bool) -> None:
-    is_unmoved = {each.member for each in alarm.custodians} == {present}
+    is_unmoved = {custodian.member for custodian in alarm.custodians} == {present}
     then = "" if is_unmoved else capital(alarm_sentences.custody(alarm))
     now = f"{capital(present or '')} {'had it then, and ' * is_unmoved}has it now."
     now *= bool(present and names_present)
@@ -290,7 +297,9 @@ def of_twin(view: View, twin_id: str) -> Listed:
 def twin_entries(visit: Visit, twin_id: str, listed: Listed) -> None:
     """Adds a twin's open alarms if it has any, and what was not checked."""
     elements.warnings(
-        advice.in_browser(it) for it in listed.warnings if it.startswith(coverage.NOT_CHECKED)
+        advice.in_browser(warning)
+        for warning in listed.warnings
+        if warning.startswith(coverage.NOT_CHECKED)
     )
     entries(visit, listed, names_twin=False)
     if listed.cursor:

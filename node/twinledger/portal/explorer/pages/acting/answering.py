@@ -76,13 +76,18 @@ def headline(view: View, approval: ApprovalDetail) -> str:
     """Returns `Accept box-5 from Maker?`, or another short summary."""
     if question := offers.question(view, approval):
         return question
-    asker, own = member_of(approval.asked.authors[0]), view.reader.member
-    transfers = [each.transfer_twin for each in approval.operations]
-    new_owners, twin_ids = {it.new_owner for it in transfers}, [it.twin_id for it in transfers]
+    asker = member_of(approval.asked.authors[0])
+    own = view.reader.member
+    transfers = [operation.transfer_twin for operation in approval.operations]
+    new_owners = {transfer.new_owner for transfer in transfers}
+    twin_ids = [transfer.twin_id for transfer in transfers]
     known = {each.twin_id for each in approval.rule_changes if each.known}
     # Anybody can ask for a transfer, and must not pass for the owner by that.
-    twins = [find_twin(view.state, TwinId(it)) if it in known else None for it in twin_ids]
-    owners, lead = {each and each.owner for each in twins}, capital(asker)
+    twins = [
+        find_twin(view.state, TwinId(twin_id)) if twin_id in known else None for twin_id in twin_ids
+    ]
+    owners = {twin and twin.owner for twin in twins}
+    lead = capital(asker)
     if owners == {own} and new_owners == {asker}:
         return f"{lead} asks you for the ownership of {some(twin_ids)}."
     subject = f" of {some([*approval.twins])}" if approval.twins else ""
@@ -111,11 +116,11 @@ def buttons(visit: Visit, approval: ApprovalDetail, condition: Condition | None)
 def rule_changes(approval: ApprovalDetail) -> list[wording.Row]:
     """Returns a sentence for each rule that would end or begin to bind a twin."""
     texts = list[str]()
-    for each in approval.rule_changes:
-        if not each.known:
-            texts.append(f"Which rules would end or begin for {each.twin_id} is hidden.")
-        for verb, ids in (("no longer bind", each.ending), ("begin to bind", each.starting)):
-            texts += [f"{rule_terms.name(it)} would {verb} {each.twin_id}." for it in ids]
+    for changes in approval.rule_changes:
+        if not changes.known:
+            texts.append(f"Which rules would end or begin for {changes.twin_id} is hidden.")
+        for verb, ids in (("no longer bind", changes.ending), ("begin to bind", changes.starting)):
+            texts += [f"{rule_terms.name(it)} would {verb} {changes.twin_id}." for it in ids]
     return [*map(wording.Row, texts)]
 
 

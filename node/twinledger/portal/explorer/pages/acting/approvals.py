@@ -43,7 +43,8 @@ _ANSWERS: Final = {
 
 async def show_approvals(visit: Visit) -> None:
     """Fills the list. Its parameters are `show` (open or waiting) and `twin`."""
-    chosen, twin_id = visit.parameter("show"), visit.twin() or None
+    chosen = visit.parameter("show")
+    twin_id = visit.twin() or None
     after = visit.parameter("after") or None
     subtitle = "Changes that wait until others agree to them with their own keys."
     frame.heading(f"Approvals of {twin_id}" if twin_id else "Approvals", subtitle)
@@ -73,11 +74,11 @@ def _list(visit: Visit, approvals: tuple[ApprovalSummary, ...], cursor: str | No
                 "You see those that you asked for or answered, and those of twins you may read."
             )
             elements.empty("There are none that you may see.", advice)
-        for each in sorted(approvals, key=_urgency):
+        for approval in sorted(approvals, key=_urgency):
             with elements.line(classes="entry update"):
-                sentences.when(each.asked.block_time_us)
-                _entry(each)
-                _status(each)
+                sentences.when(approval.asked.block_time_us)
+                _entry(approval)
+                _status(approval)
     sentences.more(visit, cursor, "Older", "Newest")
 
 
@@ -117,7 +118,11 @@ def _status(approval: ApprovalSummary) -> None:
 def open_on(view: View, twin_id: str) -> Page[ApprovalSummary]:
     """Returns a twin's newest open approvals but hand-overs. They compare equal until changed."""
     page = queries.page(view, only_open=True, twin_id=twin_id, limit=_ON_A_TWIN)
-    items = tuple(each for each in page.items if not offers.is_hand_over(view, each.number))
+    items = tuple(
+        approval_summary
+        for approval_summary in page.items
+        if not offers.is_hand_over(view, approval_summary.number)
+    )
     return Page(items, page.next and "more", 0)
 
 
@@ -126,11 +131,11 @@ def twin_card(twin_id: str, page: Page[ApprovalSummary]) -> None:
     if not page.items:
         return
     with elements.card("Waiting for approval"):
-        for each in page.items:
+        for approval_summary in page.items:
             with elements.line(classes="entry"):
-                _entry(each)
-                if each.waits_for_you:
-                    _status(each)
+                _entry(approval_summary)
+                if approval_summary.waits_for_you:
+                    _status(approval_summary)
         if page.next:
             address = elements.address("/approvals", {"twin": twin_id, "show": "open"})
             elements.last_link("There are more", address)
@@ -167,7 +172,8 @@ def offer(
     answering.add_following(following, names_twins=len(approval.twins) > 1)
     answering.buttons(visit, approval, condition)
     offers.add_values(condition)
-    asker, until = words.authors(approval.asked.authors[:1]), words.moment(approval.expires_at_us)
+    asker = words.authors(approval.asked.authors[:1])
+    until = words.moment(approval.expires_at_us)
     elements.note(f"Offered by {asker}; open until {until}")
 
 
@@ -247,7 +253,8 @@ def _alarm(approval: ApprovalDetail) -> None:
 
 
 def _operations(visit: Visit, approval: ApprovalDetail) -> None:
-    first, total = visit.number("from") or 0, approval.operation_count
+    first = visit.number("from") or 0
+    total = approval.operation_count
     indexes = range(first, min(total, first + _PAGE))
     done = approval.status is Standing.EXECUTED
     with elements.card("What was done" if done else "What it asks to do", plural(total, "change")):

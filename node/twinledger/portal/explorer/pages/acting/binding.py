@@ -26,7 +26,7 @@ def card(visit: Visit, twin_id: str) -> Region[OfTwin]:
 
 def _of_twin(view: View, twin_id: str) -> OfTwin:
     rules = bindings.of_twin(view, twin_id)
-    return [(each, firings.last(view, each.rule.id.partition("@")[0], twin_id)) for each in rules]
+    return [(rule, firings.last(view, rule.rule.id.partition("@")[0], twin_id)) for rule in rules]
 
 
 def _draw(visit: Visit, twin_id: str, rules: OfTwin) -> None:
@@ -80,10 +80,10 @@ def _progress(twin_id: str, version: str, progress: FanOutProgress) -> None:
     if not progress.failed:
         return
     with elements.details("Refused twins"):
-        for each in progress.refused[:_REFUSED_MAX]:
+        for part in progress.refused[:_REFUSED_MAX]:
             with elements.note():
-                elements.twin_link(each.twin_id)
-                elements.text(f" {each.code or ''}")
+                elements.twin_link(part.twin_id)
+                elements.text(f" {part.code or ''}")
         with elements.note("It does not try them again by itself. No proof covers the codes. "):
             address = elements.rule_address(version, twin=twin_id, failed="true")
             elements.link("All that you may see", address)

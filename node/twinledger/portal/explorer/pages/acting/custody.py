@@ -53,17 +53,22 @@ class _Standing(NamedTuple):
 
 
 def _standing(view: View, twin_id: str, after: str | None) -> _Standing | None:
-    twin, photos = view.twin(twin_id), {}
+    twin = view.twin(twin_id)
+    photos = {}
     first = custody.of_twin(view, twin_id, limit=_LEGS_AT_ONCE)
     if not first.items:
         return None
     page = custody.of_twin(view, twin_id, limit=_LEGS_AT_ONCE, after=after) if after else first
-    for leg in (each for each in page.items if each.photo):
+    for leg in (item for item in page.items if item.photo):
         with suppress_codes(*_UNREADABLE):
             path = f"{FILE}/{leg.photo}"
             photos[leg.entry] = contents.get(view, twin_id, path, leg.photo_version)
     asked = queries.page(view, only_open=True, twin_id=twin_id, limit=_OFFERS_MAX).items
-    offered = [queries.get(view, it.number) for it in asked if offers.is_hand_over(view, it.number)]
+    offered = [
+        queries.get(view, summary.number)
+        for summary in asked
+        if offers.is_hand_over(view, summary.number)
+    ]
     member = view.reader.member if view.reader.role in KEEPERS and not twin.retired else ""
     return _Standing(twin.owner, first.items[0], page.items, page.next, photos, offered, member)
 
@@ -82,7 +87,7 @@ class Card:
         visit = self._visit
         if (standing := await visit.ask(_standing, self._id, self._after)) is None:
             return None
-        if standing.photos != {key: it.record for key, it in self._photos.items()}:
+        if standing.photos != {key: photo.record for key, photo in self._photos.items()}:
             records = [*standing.photos.values()]
             opened = await contents.open_all(visit.mirror, visit.identity, records)
             self._photos = dict(zip(standing.photos, opened, strict=True))
@@ -103,8 +108,8 @@ class Card:
             elements.line(f"{capital(present.member)}{own} has it{since}.", "name")
             if present.report:
                 _report(present.member, present.report)
-            for each in standing.offered:
-                _offer(self._visit, each)
+            for detail in standing.offered:
+                _offer(self._visit, detail)
             if can_sign(self._visit.request):
                 _buttons(self._visit, self._id, standing)
             if standing.legs != (present,) or present.entry:

@@ -75,7 +75,7 @@ def _items(view: View) -> _Items:
     return _Items(
         sorted(asked, key=lambda each: each.approval.expires_at_us),
         [consortium.proposal(view, number) for number in keys.proposals],
-        [(each, rules.explanation_of(each)) for each in offered],
+        [(rule_version, rules.explanation_of(rule_version)) for rule_version in offered],
         alarms.of_groups(view, keys.alarms),
         work_orders.described(view, keys.orders),
         keys.incomplete,
@@ -85,7 +85,8 @@ def _items(view: View) -> _Items:
 
 def _asked(view: View, approval: ApprovalDetail) -> _Asked:
     rows = wording.rows_with_present(view, approval.operations[: _ROWS_MAX + 1], _ROWS_MAX + 1)
-    headline, following = answering.headline(view, approval), answering.following(view, approval)
+    headline = answering.headline(view, approval)
+    following = answering.following(view, approval)
     return _Asked(approval, headline, rows, following)
 
 
@@ -144,8 +145,8 @@ def _approvals(visit: Visit, items: _Items) -> None:
 def _add_news(items: _Items) -> None:
     """Adds what the viewer should know, and cannot answer."""
     with _kind("Your requests that came to nothing", "failed", items, items.failed):
-        for each in items.failed:
-            _failed(each)
+        for detail in items.failed:
+            _failed(detail)
 
 
 def _failed(approval: ApprovalDetail) -> None:

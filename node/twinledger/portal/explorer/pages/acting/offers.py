@@ -52,11 +52,13 @@ async def condition_of(visit: Visit, approval: ApprovalDetail) -> Condition | No
         return None
 
     def described(view: View) -> Condition:
-        models = vocabulary.of_models(view, (each.model for each in inspection.twins))
-        alarms = [(it.newest, x.model) for x in inspection.twins for it in x.alarms if it.newest]
+        models = vocabulary.of_models(view, (twin.model for twin in inspection.twins))
+        alarms = [
+            (alarm.newest, x.model) for x in inspection.twins for alarm in x.alarms if alarm.newest
+        ]
         triggers = {
-            (it.twin_id, it.name): conditions.trigger(view, it, models[model])
-            for it, model in alarms
+            (alarm.twin_id, alarm.name): conditions.trigger(view, alarm, models[model])
+            for alarm, model in alarms
         }
         return Condition(inspection, question(view, approval), models, triggers)
 
@@ -69,10 +71,10 @@ def is_hand_over(view: View, number: int) -> bool:
     Anybody can ask for a hand-over, and must not pass for the custodian by that.
     """
     record = find_approval(view.state, number)
-    if record is None or not all(each.HasField("hand_over") for each in record.messages()):
+    if record is None or not all(message.HasField("hand_over") for message in record.messages()):
         return False
     return len(
-        {(it.hand_over.giver, it.hand_over.receiver) for it in record.messages()}
+        {(message.hand_over.giver, message.hand_over.receiver) for message in record.messages()}
     ) == 1 and all(
         (twin := find_twin(view.state, move.twin_id)) and is_offered(view.state, record, twin, move)
         for move in moves_in(record.messages())
@@ -81,58 +83,69 @@ def is_hand_over(view: View, number: int) -> bool:
 
 def question(view: View, approval: ApprovalDetail) -> str:
     """Returns `Accept box-5 from Maker?` if an approval only offers twins to the reader."""
-    moves, asker = moves_in(approval.operations), member_of(approval.asked.authors[0])
-    if {it.receiver for it in moves} != {view.reader.member} or asker == view.reader.member:
+    moves = moves_in(approval.operations)
+    asker = member_of(approval.asked.authors[0])
+    if {move.receiver for move in moves} != {view.reader.member} or asker == view.reader.member:
         return ""
-    things = some([each.twin_id for each in moves if not each.container])
+    things = some([move.twin_id for move in moves if not move.container])
     if things and is_hand_over(view, approval.number):
-        if parts := sum(bool(each.container) for each in moves):
+        if parts := sum(bool(move.container) for move in moves):
             things += f" with {plural(parts, 'part')}"
         giver = approval.operations[0].hand_over.giver
         instead = "" if giver == asker else f", in place of {capital(giver)}"
         return f"Accept {things} from {capital(asker)}{instead}?"
-    sales = [each.transfer_twin for each in approval.operations]
-    known = {each.twin_id for each in approval.rule_changes if each.known}
-    twins = [find_twin(view.state, it.twin_id) if it.twin_id in known else None for it in moves]
-    if {each and each.owner for each in twins} != {asker} or not all(it.twin_id for it in sales):
+    sales = [operation.transfer_twin for operation in approval.operations]
+    known = {changes.twin_id for changes in approval.rule_changes if changes.known}
+    twins = [
+        find_twin(view.state, move.twin_id) if move.twin_id in known else None for move in moves
+    ]
+    if {twin and twin.owner for twin in twins} != {asker} or not all(
+        sale.twin_id for sale in sales
+    ):
         return ""
     return f"Accept {things} from {capital(asker)}, as {'their' if moves[1:] else 'its'} new owner?"
 
 
 def is_plain(approval: ApprovalDetail) -> bool:
     """Returns whether its `question` and `add_terms` say all that an offer does."""
-    sales = [each.transfer_twin for each in approval.operations]
-    overs = (it.hand_over for it in approval.operations)
-    terms = {(it.observed_at_us, it.note, bool(it.photo)) for it in overs}
-    has_terms = any(it.keeps_custody or it.HasField("observed_at_us") for it in sales)
+    sales = [operation.transfer_twin for operation in approval.operations]
+    overs = (operation.hand_over for operation in approval.operations)
+    terms = {
+        (hand_over.observed_at_us, hand_over.note, bool(hand_over.photo)) for hand_over in overs
+    }
+    has_terms = any(sale.keeps_custody or sale.HasField("observed_at_us") for sale in sales)
     return len(sales) <= _NAMED_MAX and len(terms) == 1 and not has_terms
 
 
 def _alarms(condition: Condition) -> None:
     """Adds the open alarms, or that there are none, and why there may be more."""
-    inspection, is_many = condition.inspection, len(condition.inspection.twins) > 1
-    alarms = [(twin, each) for twin in inspection.twins for each in twin.alarms]
-    hidden = [each.twin_id for each in inspection.twins if each.has_hidden_alarms]
-    marks = [(twin, each) for twin in inspection.twins for each in twin.marks]
+    inspection = condition.inspection
+    is_many = len(condition.inspection.twins) > 1
+    alarms = [(twin, alarm) for twin in inspection.twins for alarm in twin.alarms]
+    hidden = [
+        offered_twin.twin_id for offered_twin in inspection.twins if offered_twin.has_hidden_alarms
+    ]
+    marks = [(twin, mark) for twin in inspection.twins for mark in twin.marks]
     if not (alarms or hidden or marks):
         is_sure = not inspection.warnings
         elements.line("No open alarm." if is_sure else "No open alarm that you can see.", "name")
     else:
         with Tag("div", "alarm failed stack close", role="status"):
             for twin, it in marks:
-                model, owner = condition.models[twin.model], f" of {twin.twin_id}" * is_many
+                model = condition.models[twin.model]
+                owner = f" of {twin.twin_id}" * is_many
                 text = f"{capital(model.name(it.key))}{owner}: {model.value(it.key, it.value)}"
                 elements.line(text, "name")
-            for twin, each in alarms[:_ALARMS_UNFOLDED]:
-                _alarm(condition, twin, each, names_twin=is_many)
+            for twin, offered_alarm in alarms[:_ALARMS_UNFOLDED]:
+                _alarm(condition, twin, offered_alarm, names_twin=is_many)
             if rest := alarms[_ALARMS_UNFOLDED:]:
-                names = listing(sorted({each.name for _, each in rest}))
+                names = listing(sorted({alarm.name for _, alarm in rest}))
                 things = some([*dict.fromkeys(twin.twin_id for twin, _ in rest)])
                 with elements.details(
                     f"{plural(len(rest), 'more open alarm')}: {names} of {things}"
                 ):
-                    for twin, each in rest:
-                        _alarm(condition, twin, each, names_twin=True)
+                    for twin, offered_alarm in rest:
+                        _alarm(condition, twin, offered_alarm, names_twin=True)
             if hidden:
                 text = f"Some open alarms of {some(hidden)} are hidden from you."
                 elements.line(f"{text} Ask the owner about them.", "name")
@@ -163,7 +176,7 @@ def add_decisive(condition: Condition) -> None:
     """Adds the alarms, what comes along, and what stays behind."""
     _alarms(condition)
     twins = condition.inspection.twins
-    if parts := [each.twin_id for each in twins if each.container]:
+    if parts := [offered_twin.twin_id for offered_twin in twins if offered_twin.container]:
         elements.line(f"With it: {some(parts)}.")
     for twin in twins:
         if twin.parts_left:
@@ -176,7 +189,11 @@ def add_decisive(condition: Condition) -> None:
 
 def add_values(condition: Condition) -> None:
     """Adds the values, the newest first."""
-    wholes = [it for it in condition.inspection.twins if it.values or it.has_other_values]
+    wholes = [
+        offered_twin
+        for offered_twin in condition.inspection.twins
+        if offered_twin.values or offered_twin.has_other_values
+    ]
     for twin in wholes:
         if wholes[1:]:
             elements.line(twin.twin_id, "name")
@@ -185,13 +202,13 @@ def add_values(condition: Condition) -> None:
 
 def _values(twin: OfferedTwin, model: Vocabulary) -> None:
     def add(values: Sequence[OfferedValue]) -> None:
-        for each in values:
-            with elements.fact(model.name(each.key)):
-                elements.text(model.value(each.key, each.value), "value")
-                if each.key.startswith("telemetry/"):
-                    elements.note(words.moment(each.time_us))
+        for value in values:
+            with elements.fact(model.name(value.key)):
+                elements.text(model.value(value.key, value.value), "value")
+                if value.key.startswith("telemetry/"):
+                    elements.note(words.moment(value.time_us))
 
-    ordered = sorted(twin.values, key=lambda each: -each.time_us)
+    ordered = sorted(twin.values, key=lambda offered_value: -offered_value.time_us)
     with elements.line():
         add(ordered[:_VALUES_UNFOLDED])
     if rest := ordered[_VALUES_UNFOLDED:]:

@@ -42,19 +42,20 @@ class Order(NamedTuple):
 
 def described(view: View, twin_ids: Sequence[str]) -> list[Order]:
     """Returns the work orders with these ids."""
-    return [_order(view.briefly(), each) for each in twin_ids]
+    return [_order(view.briefly(), twin_id) for twin_id in twin_ids]
 
 
 def _order(view: View, twin_id: str) -> Order:
-    twin, model = twins.get(view, twin_id), vocabulary.of_twin(view, twin_id)
-    others = [each for each in twin.properties if each.key != STATUS][:_VALUES_MAX]
-    values = (f"{model.name(each.key)}: {model.value(each.key, each.value)}" for each in others)
+    twin = twins.get(view, twin_id)
+    model = vocabulary.of_twin(view, twin_id)
+    others = [value for value in twin.properties if value.key != STATUS][:_VALUES_MAX]
+    values = (f"{model.name(other.key)}: {model.value(other.key, other.value)}" for other in others)
     return Order(
         twin_id,
         model.kind,
         twin.values[STATUS].time_us,
-        "; ".join(shortened(each, _VALUE_LENGTH_MAX) for each in values),
-        [each.target_id for each in twin.outgoing[:_VALUES_MAX]],
+        "; ".join(shortened(value, _VALUE_LENGTH_MAX) for value in values),
+        [link.target_id for link in twin.outgoing[:_VALUES_MAX]],
         work_orders.may_close(view, twin_id),
     )
 
@@ -70,8 +71,8 @@ def twin_card(visit: Visit, listed: tuple[list[Order], bool]) -> None:
     orders, has_more = listed
     if orders:
         with elements.card("Open work orders", "now, whatever time the slider shows"):
-            for each in orders:
-                entry(visit, each)
+            for order in orders:
+                entry(visit, order)
             if has_more:
                 elements.last_link("There are more", ALL)
 
