@@ -39,7 +39,7 @@ from twinledger.bulk.records import Fate, Item, Position, TwinEntry, advising
 from twinledger.client.connection.session import Session
 from twinledger.client.models import packed, parse_documents
 from twinledger.client.plans.writer import Writer
-from twinledger.client.reading.best_effort import some
+from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.twin_lists import model_parents
 from twinledger.client.reading.verified_reads import Reads
@@ -395,7 +395,7 @@ class Planner:
             return
         with_samples = {twin_id for twin_id, _ in self._staging.series}
         is_untyped = not self._request.model and not with_samples.isdisjoint(twin_ids)
-        listed = some([*map(twin_name, twin_ids)])
+        listed = abbreviated_list([*map(twin_name, twin_ids)])
         hint = _UNTYPED if is_untyped else ""
         comparison.notes.insert(0, f"not in the ledger yet, and created empty: {listed}{hint}")
 

@@ -21,7 +21,7 @@ from twinledger.bulk.importing.standard import Client
 from twinledger.bulk.records import PrivateEntry
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.staging import Source, Stager, Terms
-from twinledger.client.reading.best_effort import some
+from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.client.reading.twin_lists import for_each
 from twinledger.client.records.twins import Twin
 from twinledger.core.inputs.fitting import Slot
@@ -78,10 +78,12 @@ class ContentComparison:
             elif seen[entry.twin, entry.path] != hashes:
                 self._refuse(entry, _TWO_VERSIONS)
         if readers := sorted({reader for write in writes for reader in write.readers}):
-            comparison.notes.append(f"private values and files stay private, for {some(readers)}")
+            comparison.notes.append(
+                f"private values and files stay private, for {abbreviated_list(readers)}"
+            )
         if dropped := sorted(self._dropped_readers):
             comparison.notes.append(
-                f"they are not shared with their earlier readers {some(dropped)}"
+                f"they are not shared with their earlier readers {abbreviated_list(dropped)}"
             )
         return writes
 

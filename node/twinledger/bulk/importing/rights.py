@@ -16,7 +16,7 @@ from twinledger.bulk.importing.standard import Client
 from twinledger.bulk.records import RightEntry
 from twinledger.client import operations
 from twinledger.client.operations import Operation
-from twinledger.client.reading.best_effort import some
+from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.client.reading.twin_lists import for_each
 from twinledger.client.sending.packing import Cost
 from twinledger.core.consortium.governance.features import Feature
@@ -84,7 +84,7 @@ class RightsComparison:
             self._add(entry)
         if self._grantees:
             comparison.notes.append(
-                f"the new rights grant access to {some(sorted(self._grantees))}"
+                f"the new rights grant access to {abbreviated_list(sorted(self._grantees))}"
             )
 
     async def _read_present(self, entries: Collection[RightEntry]) -> None:

@@ -7,7 +7,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.rule_rights import visible_policy
 from twinledger.client.plans.consequences.terms import kept_content, kept_series
-from twinledger.client.reading.best_effort import best_effort, some
+from twinledger.client.reading.best_effort import abbreviated_list, best_effort
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.json_form import to_json
@@ -32,7 +32,10 @@ async def kept_policy_warnings(session: Session, operations: Sequence[Operation]
             others = (rule for rule in policy.rules if _is_against(rule, transfer.new_owner))
             entries: list[Rule | SignOff] = [*others, *policy.sign_offs]
             if kept := [_text(entry) for entry in entries if in_force(entry, session.time.now_us)]:
-                text = f"The policy of {transfer.twin_id} stays with a transfer: {some(kept)}."
+                text = (
+                    f"The policy of {transfer.twin_id} stays with a transfer:"
+                    f" {abbreviated_list(kept)}."
+                )
                 warnings.append(Finding("POLICY_STAYS", text, twin=transfer.twin_id))
             twin = await reads.twin(transfer.twin_id, None)
             warnings += kept_content(twin.id, twin.contents, transfer.new_owner)
@@ -41,8 +44,10 @@ async def kept_policy_warnings(session: Session, operations: Sequence[Operation]
             if not policy.partial:
                 unseen.discard(transfer.twin_id)
     if unseen:
-        text = f"The policy of {some(unseen)} stays with a transfer, and could not be read in full."
-        text += " Others may keep rights, so have an admin read it first."
+        text = (
+            f"The policy of {abbreviated_list(unseen)} stays with a transfer, and could not be"
+            " read in full. Others may keep rights, so have an admin read it first."
+        )
         warnings.append(Finding("POLICY_STAYS", text, Weight.NOTE, twin=" ".join(sorted(unseen))))
     return warnings
 

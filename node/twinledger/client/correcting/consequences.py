@@ -11,7 +11,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.correcting.hours import Hour, SeriesHours
 from twinledger.client.plans.twin_models import TwinModels
 from twinledger.client.reading import twin_requests, twin_rules
-from twinledger.client.reading.best_effort import best_effort, some
+from twinledger.client.reading.best_effort import abbreviated_list, best_effort
 from twinledger.client.reading.plain_reads import PlainReads, get_transaction
 from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.client.records.twins import Twin
@@ -129,7 +129,7 @@ def firing_warnings(firings: Iterable[Firing], rules: Mapping[str, Definition]) 
     warnings = []
     for rule, (created, changed) in sorted(subjects.items()):
         verbs = ("created", created), ("changed", changed - created)
-        work = " and ".join(f"{verb} {some(twins)}" for verb, twins in verbs if twins)
+        work = " and ".join(f"{verb} {abbreviated_list(twins)}" for verb, twins in verbs if twins)
         text = f"The rule {rule} fired when the old value was recorded"
         warnings.append(printable(f"{text}, and {work}. A correction does not undo that."))
     return warnings

@@ -28,7 +28,7 @@ async def best_effort(session: Session, timeout_seconds: float | None) -> AsyncI
         _logger.info("a warning may be missing, because a read failed: %r", error)
 
 
-def some(names: Collection[str]) -> str:
+def abbreviated_list(names: Collection[str]) -> str:
     """Returns the first few of the names that a node gave, such that none can pose as advice."""
     first = [printable(name, _NAME_LENGTH_MAX) for name in sorted(names)[:_NAMED_MAX]]
     more = [f"{len(names) - len(first):,} more"] if len(names) > len(first) else []

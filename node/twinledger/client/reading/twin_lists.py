@@ -12,7 +12,7 @@ from contextlib import aclosing
 from typing import Final
 
 from twinledger.client.connection.session import Session
-from twinledger.client.reading.best_effort import best_effort, some
+from twinledger.client.reading.best_effort import abbreviated_list, best_effort
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.twin_requests import matches
 from twinledger.client.reading.verified_reads import Reads
@@ -127,7 +127,7 @@ async def _require_member(reads: Reads, name: str) -> None:
     with suppress_codes(Code.ACCESS_DENIED):  # only a proof of absence can be denied
         removal = await reads.state_record(DEAD_MEMBERS + name.encode())
     if removal is None:
-        members = some([member.name for member in state.consortium.members])
+        members = abbreviated_list([member.name for member in state.consortium.members])
         detail = f"there is no member {excerpt(name)}"
         raise LedgerError(Code.BAD_FILTER, detail, next_step=f"The members are {members}.")
 
@@ -179,7 +179,7 @@ async def _read_ahead(
 def _left_out(name: str, listed: frozenset[str], parents: dict[str, list[str]]) -> list[Finding]:
     if not (others := Families(parents).of_all(listed) - listed):
         return []
-    text = f"This list leaves out subtypes and later versions of {name}: {some(others)}"
+    text = f"This list leaves out subtypes and later versions of {name}: {abbreviated_list(others)}"
     advice = "Add --subtypes (subtypes=True) to include them."
     return [Finding("ANSWER_INCOMPLETE", f"{text}. {advice}", model=name)]
 

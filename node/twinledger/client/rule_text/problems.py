@@ -78,13 +78,13 @@ def problem_at(text: str, offset: int, message: str, feature: str = "") -> Probl
     start = text.rfind("\n", 0, offset) + 1
     before = text[start:offset]
     after = text[offset : offset + _CONTEXT_LENGTH + 1].partition("\n")[0].rstrip("\r")
-    left = _harmless(shortened(before[::-1], _CONTEXT_LENGTH)[::-1])
-    excerpt = f"{left}{_harmless(shortened(after, _CONTEXT_LENGTH))}\n{' ' * len(left)}^"
+    left = _escape_untrusted(shortened(before[::-1], _CONTEXT_LENGTH)[::-1])
+    excerpt = f"{left}{_escape_untrusted(shortened(after, _CONTEXT_LENGTH))}\n{' ' * len(left)}^"
     line = text.count("\n", 0, offset) + 1
     return Problem(line, len(before) + 1, legible(message), excerpt, feature)
 
 
-def _harmless(text: str) -> str:
+def _escape_untrusted(text: str) -> str:
     """Replaces backticks too, because our own output puts commands to run between them."""
     return legible(text.replace("\t", " ").replace("`", "'"))
 

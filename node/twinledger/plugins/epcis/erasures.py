@@ -7,7 +7,7 @@ from typing import Final
 
 from twinledger.client.connection.session import Session
 from twinledger.client.content.changing import Selection
-from twinledger.client.reading.best_effort import some
+from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
 from twinledger.core.inputs.findings import findings
@@ -168,7 +168,7 @@ class _Search:
         if self.unread:
             texts.append(
                 f"EPCIS events may have {subject} too, since this could not be read:"
-                f" {some(self.unread)}. An admin of a reader can find out."
+                f" {abbreviated_list(self.unread)}. An admin of a reader can find out."
             )
         warn(findings("STILL_STORED", texts, twin=self._twin.id), may_raise=False)
 

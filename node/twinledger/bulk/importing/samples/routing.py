@@ -21,7 +21,7 @@ from twinledger.bulk.importing.spool import Hour
 from twinledger.bulk.importing.staging import StagedSeries, in_order_of_time
 from twinledger.bulk.records import EarlierModels, Fate, Item, TwinEntry
 from twinledger.client.operations import Operation
-from twinledger.client.reading.best_effort import some
+from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.core.inputs.findings import findings
 from twinledger.core.inputs.fitting import Slot
@@ -105,7 +105,7 @@ class Router:
         await self._check_rights(known)
         comparison.warnings += findings(
             "EARLIER_MODEL_UNCERTAIN",
-            (template.format(some([*of])) for template, of in self._doubts.items()),
+            (template.format(abbreviated_list([*of])) for template, of in self._doubts.items()),
         )
 
     async def _check_rights(self, known: Sequence[str]) -> None:
@@ -287,7 +287,7 @@ class Router:
             comparison.creations[:] = creations.values()
             comparison.changes[:0] = updates
             note = "migrated after the samples of their earlier models"
-            comparison.notes.append(f"{note}: {some(routed)}")
+            comparison.notes.append(f"{note}: {abbreviated_list(routed)}")
 
     def _arrival(self, creation: Write, route: Route) -> list[Write]:
         """Returns the last migration. It has the properties, which a rule may require at once.

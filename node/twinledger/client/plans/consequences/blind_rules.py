@@ -5,8 +5,8 @@ from typing import Final
 
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
-from twinledger.client.plans.consequences.cache import UNCHECKED, harmless
-from twinledger.client.reading.best_effort import some
+from twinledger.client.plans.consequences.cache import UNCHECKED, escape_untrusted
+from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.client.sending.trusted import has_private_series, trusted_answers
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -76,6 +76,6 @@ def _notes(answer: pb.FindBlindRulesResponse) -> list[Finding]:
 def _error(rules: Collection[pb.BlindRule]) -> LedgerError:
     series: dict[str, set[str]] = {}
     for blind_rule in rules:
-        series.setdefault(harmless(blind_rule.rule), set()).add(blind_rule.series)
-    detail = "; ".join(f"{rule} reads {some(series[rule])}" for rule in sorted(series))
+        series.setdefault(escape_untrusted(blind_rule.rule), set()).add(blind_rule.series)
+    detail = "; ".join(f"{rule} reads {abbreviated_list(series[rule])}" for rule in sorted(series))
     return LedgerError(Code.RULE_READS_SERIES, detail)

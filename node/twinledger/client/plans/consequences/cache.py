@@ -295,7 +295,7 @@ def read_along(definition: "rule_definitions.Definition") -> set[str]:
     return {expressions.related_path(each)[0] for each in related}
 
 
-def harmless(name: str) -> str:
+def escape_untrusted(name: str) -> str:
     """Returns a name that a node or another member chose, such that it cannot pose as advice."""
     return from_node(name.replace("`", "'"), _NAME_LENGTH_MAX)
 

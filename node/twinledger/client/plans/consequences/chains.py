@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final
 
-from twinledger.client.plans.consequences.cache import RuleCache, first_few, harmless
+from twinledger.client.plans.consequences.cache import RuleCache, escape_untrusted, first_few
 from twinledger.client.plans.consequences.rulebook import Rulebook
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.rule_text.model_types import TwinModel
@@ -112,7 +112,7 @@ def _text(setter: RuleRecord, waiter: RuleRecord, action: RuleAction, path: str)
     remedy = f'Give {waiter.name} a duration, as in "when ... for 1s"'
     if any(each.startswith(BEFORE) for each in read_definition(waiter.definition).expression.paths):
         remedy += ", and a condition without before"
-    return harmless(f"{setter.id} sets {print_read(path)} on {twin}") + (
+    return escape_untrusted(f"{setter.id} sets {print_read(path)} on {twin}") + (
         f", and {waiter.id} waits for that value. An effect fires no rule, so on such a twin"
         f" {waiter.id} {effect}. {remedy}: the members' mirrors then trigger it."
     )

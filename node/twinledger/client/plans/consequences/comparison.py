@@ -5,13 +5,13 @@ from typing import Final
 
 from twinledger.client.operations import put_fleet_rule
 from twinledger.client.operations import rule as access_rule
-from twinledger.client.plans.consequences.cache import first_few, harmless
+from twinledger.client.plans.consequences.cache import escape_untrusted, first_few
 from twinledger.client.plans.consequences.excerpt import Excerpt
 from twinledger.client.plans.consequences.faults import LACKS_RIGHT, effect_of_lack, faults
 from twinledger.client.plans.consequences.rule_rights import SAMPLED_TWINS
 from twinledger.client.plans.consequences.rulebook import Standing
 from twinledger.client.plans.consequences.terms import kept_content, kept_series
-from twinledger.client.reading.best_effort import some
+from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.client.records.rules import RuleVersion
 from twinledger.client.rule_text.coverage import same_effect
 from twinledger.core.inputs.findings import Finding, Weight
@@ -95,7 +95,7 @@ def _by_writer(findings: list[Finding]) -> list[Finding]:
     merged = []
     for first, *rest in groups.values():
         if rest:
-            paths = some([it.fields["path"] for it in (first, *rest)])
+            paths = abbreviated_list([it.fields["path"] for it in (first, *rest)])
             text = first.replace(first.fields["path"], paths, 1)
         merged.append(Finding(first.code, text, **first.fields) if rest else first)
     return merged
@@ -148,8 +148,8 @@ def ended_and_started(
     new: Mapping[str, RuleDefinition],
 ) -> Iterator[Finding]:
     """Yields a warning for each rule that ends or starts, unless a copy takes its place."""
-    owner = harmless(after.owner)
-    model = harmless(after.model)
+    owner = escape_untrusted(after.owner)
+    model = escape_untrusted(after.model)
     change = "transfer" if after.owner != twin.owner else "migration"
     is_migrated = after.model != twin.model
     for rule_id, rule in old.items():
@@ -157,15 +157,18 @@ def ended_and_started(
             _replaces(definition, rule) for definition in new.values()
         ):
             if after.owner == twin.owner and rule.second.subtypes:
-                reason = f"{model} is no subtype or later version of {harmless(rule.model)}"
+                reason = f"{model} is no subtype or later version of {escape_untrusted(rule.model)}"
             elif rule.model not in ("", after.model) and not rule.second.subtypes and is_migrated:
-                reason = f"it is for exactly {harmless(twin.model)}. To keep it, add and accept a"
-                reason += f" copy for {model}, under another name"
+                reason = (
+                    f"it is for exactly {escape_untrusted(twin.model)}. To keep it, add and accept"
+                    f" a copy for {model}, under another name"
+                )
             else:
                 reason = f"{owner} has not accepted it"
             if parties := rule.second.parties:
                 reason += (
-                    f". That needs an admin or delegate of {harmless(' and of '.join(parties))}"
+                    ". That needs an admin or delegate of"
+                    f" {escape_untrusted(' and of '.join(parties))}"
                 )
             end = f"The {change} ends the rule {rule_id} ({rule.WhichOneof('kind')})"
             text = f"{end} for {twin.id}: {reason}."
@@ -211,7 +214,7 @@ def _of_fleet_rules(
         for owner, rule in (each for each in rules if each not in others):
             may = "may" if rule.effect is Effect.GRANT else "may not"
             part = f"at and below {rule.path}" if rule.path else "the whole twin"
-            text = f"The {cause} {verb} a fleet right of {harmless(owner)} for {new.id}:"
+            text = f"The {cause} {verb} a fleet right of {escape_untrusted(owner)} for {new.id}:"
             text += f" {rule.subject.text} {may} {listing(to_json(rule.permissions))} {part}."
             yield Finding(code, text, twin=new.id, path=rule.path, subject=rule.subject.text)
 
@@ -238,7 +241,7 @@ def _fleet_grants(excerpt: Excerpt, owner: str, rule: RuleVersion) -> Sequence[F
 def _advice(rule: RuleVersion, grant: FleetRule, is_lacking: bool) -> Finding:
     """It is only a note if the twins that were examined have, or may have, their own grants."""
     words = to_json(grant.permissions)
-    model = harmless(grant.model)
+    model = escape_untrusted(grant.model)
     path = grant.path
     subject = grant.subject.text
     command = Step.GRANT_FLEET.inline(model=model, subject=subject, permission=words, path=path)

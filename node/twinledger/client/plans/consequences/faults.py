@@ -11,14 +11,14 @@ from typing import Final
 
 from twinledger.client import rule_text
 from twinledger.client.plans.consequences import rule_rights
-from twinledger.client.plans.consequences.cache import harmless, read_along
+from twinledger.client.plans.consequences.cache import escape_untrusted, read_along
 from twinledger.client.plans.consequences.excerpt import Excerpt, TwinState
 from twinledger.client.plans.consequences.needed_parties import (
     VOTE_RELEASES,
     ended,
     missing_parties,
 )
-from twinledger.client.reading.best_effort import some
+from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.client.records.rules import RuleVersion
 from twinledger.client.rule_text.coverage import left_out, omission
 from twinledger.client.rule_text.model_types import TwinModel
@@ -85,7 +85,7 @@ class _Bound:
         self._excerpt = excerpt
         self._rule = rule
         self._twin = twin
-        self._id = harmless(twin.standing.id)
+        self._id = escape_untrusted(twin.standing.id)
         self._definition = definition = read_definition(rule.definition)
         self._condition_reads = definition.second.relationships if definition.second else []
         self._finding = partial(Finding, rule=rule.id, twin=twin.standing.id)
@@ -95,7 +95,7 @@ class _Bound:
         rule, twin = self._rule, self._twin
         for content in twin.contents:
             if any(overlap(content.path, path) for path in self._definition.watched_paths):
-                text = f"{rule.id} does not see {harmless(content.path)} of {self._id}"
+                text = f"{rule.id} does not see {escape_untrusted(content.path)} of {self._id}"
                 yield self._finding(
                     "RULE_MISSES_DATA", f"{text}, which is private.", path=content.path
                 )
@@ -113,8 +113,8 @@ class _Bound:
             yield self._finding(
                 "RULE_BLOCKS_TWIN",
                 f"The rule {rule.id} does not hold for {self._id} with the values of its"
-                f" {some(self._condition_reads)}. It will reject every update and sample of"
-                f" {self._id} that does not make it true, and it raises no alarm.",
+                f" {abbreviated_list(self._condition_reads)}. It will reject every update and"
+                f" sample of {self._id} that does not make it true, and it raises no alarm.",
             )
 
     def _of_relationship(self, name: str, *, is_running: bool) -> Iterator[str]:
@@ -146,20 +146,26 @@ class _Bound:
         owner, member = self._twin.standing.owner, self._rule.member
         fails = "fails" if is_only else "fails for one twin"
         for target in self._targets(name):
-            its = f"whenever it fires on {self._id}: its {name}, {harmless(target.standing.id)},"
+            its = (
+                f"whenever it fires on {self._id}: its {name},"
+                f" {escape_untrusted(target.standing.id)},"
+            )
             if is_only and target.is_retired:
                 yield f"will fail {its} is retired. Relate another"
             elif owner not in (member, target.standing.owner):
                 yield f"{fails} {its} has another owner, and no grant helps"
             elif (maker := self._twin.links[name, target.standing.id]) not in (owner, member):
-                yield f"{fails} {its} was related by {harmless(maker)}. Relate it anew as the owner"
+                yield (
+                    f"{fails} {its} was related by {escape_untrusted(maker)}. Relate it anew as"
+                    " the owner"
+                )
 
     def _of_right(self, right: rule_rights.MissingRight) -> Finding:
         rule = self._rule
         permission = str(right.permission.name).lower()
         finding = partial(self._finding, twin=right.twin_id, path=right.path, permission=permission)
-        twin_id = harmless(right.twin_id)
-        member = harmless(right.relater or rule.member)
+        twin_id = escape_untrusted(right.twin_id)
+        member = escape_untrusted(right.relater or rule.member)
         need = f"the permission {permission} at {right.path} of {twin_id}"
         text = f"{rule.id} lacks {need}"
         twin = self._excerpt.twins[right.twin_id]
@@ -272,8 +278,13 @@ def _of_sign_offs(excerpt: Excerpt, twin: TwinState, gone: set[str]) -> Iterator
     for sign_off in twin.policy.sign_offs if excerpt.members else ():
         lost = missing_parties(sign_off.parties, sign_off.required, excerpt.members, gone)
         if lost and in_force(sign_off, excerpt.now_us):
-            where = harmless(twin.standing.id) + f" at {sign_off.path}" * bool(sign_off.path)
-            text = f"The sign-off of {where} cannot be met, nor lifted: {some(lost)} cannot sign."
+            where = escape_untrusted(twin.standing.id) + f" at {sign_off.path}" * bool(
+                sign_off.path
+            )
+            text = (
+                f"The sign-off of {where} cannot be met, nor lifted: {abbreviated_list(lost)}"
+                " cannot sign."
+            )
             if missing_parties(sign_off.parties, sign_off.required, excerpt.members, set()):
                 text += VOTE_RELEASES
             yield Finding("SIGN_OFF_UNMEETABLE", text, twin=twin.standing.id, path=sign_off.path)
@@ -292,7 +303,7 @@ def _of_writers(excerpt: Excerpt, twin: TwinState, gone: set[str]) -> Iterator[F
             for sign_off in access.sign_offs(Permission.WRITE, path)
         )
         if not (is_enough and access.decide(device, Permission.WRITE, path).allowed):
-            text = harmless(f"The device {name} records {path} of {twin_id}")
+            text = escape_untrusted(f"The device {name} records {path} of {twin_id}")
             reason = "until it is granted write there" if is_enough else "as it needs a sign-off"
             text += f". Its readings will be refused {reason}."
             yield Finding("WRITER_LOCKED_OUT", text, twin=twin_id, path=path, identity=name)

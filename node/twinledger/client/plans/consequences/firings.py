@@ -4,9 +4,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
 from twinledger.client.connection.session import Session
-from twinledger.client.plans.consequences.cache import RuleCache, harmless
+from twinledger.client.plans.consequences.cache import RuleCache, escape_untrusted
 from twinledger.client.reading import twin_rules
-from twinledger.client.reading.best_effort import best_effort, some
+from twinledger.client.reading.best_effort import abbreviated_list, best_effort
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.catalogue.steps import Step
@@ -55,10 +55,12 @@ def failures(firings: Iterable[Firing], *, simulated: bool = False) -> Iterator[
     for (rule, _, origin), alike in groups.items():
         by_twin = {each.related_id or each.twin_id: each for each in alike}
         if origin:
-            twins = f"{plural(len(by_twin), 'twin')} related to {origin}: {some(by_twin)}"
+            twins = (
+                f"{plural(len(by_twin), 'twin')} related to {origin}: {abbreviated_list(by_twin)}"
+            )
             by_twin = {twins: alike[0]}
         elif len(by_twin) > _SPELLED_OUT_MAX:
-            by_twin = {some(by_twin): alike[0]}
+            by_twin = {abbreviated_list(by_twin): alike[0]}
         for twins, firing in by_twin.items():
             reason = ": ".join(filter(None, (firing.code, firing.detail))) or "no reason given"
             text = f"The rule {rule} {fails} on {twins} ({reason})."
@@ -88,10 +90,10 @@ async def unfinished(
                     if (rule.id, twin_id) in begun and (progress := rule.progress):
                         unread.discard((rule.id, twin_id))
                         if not progress.finished:
-                            text = f"is not finished with {harmless(twin_id)}: {progress}"
+                            text = f"is not finished with {escape_untrusted(twin_id)}: {progress}"
                             warnings.append(_advice(rule.id, twin_id, text))
     if unread and sum(bool(firing.related_id) for firing in receipt.firings) >= _FULL_PARTS_MIN:
-        twins = some({twin_id for _, twin_id in unread})
+        twins = abbreviated_list({twin_id for _, twin_id in unread})
         warnings.append(_advice(*min(unread), f"may not have reached each twin related to {twins}"))
     return warnings
 
@@ -107,7 +109,7 @@ def _begun(firings: Sequence[Firing], known: set[str]) -> list[tuple[str, str]]:
 
 
 def _advice(version: str, twin_id: str, text: str) -> Finding:
-    name = harmless(version)
-    trigger = Step.TRIGGER_RULE.inline(rule=name.partition("@")[0], twin=harmless(twin_id))
+    name = escape_untrusted(version)
+    trigger = Step.TRIGGER_RULE.inline(rule=name.partition("@")[0], twin=escape_untrusted(twin_id))
     text = f"The rule {name} {text}. {_CONTINUED}: {trigger}"
     return Finding("RULE_UNFINISHED", text, rule=version, twin=twin_id)

@@ -16,7 +16,7 @@ from typing import Final
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.plans.consequences.cache import UNCHECKED
-from twinledger.client.reading.best_effort import some
+from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.records.consortium import ConsortiumState
@@ -76,17 +76,24 @@ class Losses:
         lift = "Have its parties lift or change it first (docs/operations/access.md)"
         for twins, advice in ((self.sign_offs, lift), (self.of_others, "Tell its owner")):
             if twins:
-                text = f"Without {name} the sign-off of {some(twins)} cannot be met, nor lifted:"
-                text += f" what it guards is frozen until it expires, if ever. {advice}."
+                text = (
+                    f"Without {name} the sign-off of {abbreviated_list(twins)} cannot be met, nor"
+                    f" lifted: what it guards is frozen until it expires, if ever. {advice}."
+                )
                 text += VOTE_RELEASES * ("/" not in name)
                 warnings.append(Finding("SIGN_OFF_UNMEETABLE", text, party=name))
         if self.owned:
-            text = f"{name} owns {some(self.owned)}. Afterwards nobody has an owner's rights there,"
-            text += " so have it transfer what others need first (docs/operations/access.md)."
+            text = (
+                f"{name} owns {abbreviated_list(self.owned)}. Afterwards nobody has an owner's"
+                " rights there, so have it transfer what others need first"
+                " (docs/operations/access.md)."
+            )
             warnings.append(Finding("OWNER_LEAVES", text, party=name))
         if self.approvals:
-            text = f"Without {name} the open approval {some(self.approvals)} cannot pass. Have it"
-            text += " answered first, or ask other parties anew."
+            text = (
+                f"Without {name} the open approval {abbreviated_list(self.approvals)} cannot pass."
+                " Have it answered first, or ask other parties anew."
+            )
             warnings.append(Finding("APPROVAL_VOIDED", text, approval=" ".join(self.approvals)))
         if self.unchecked:
             text = f"More sign-offs or twins may need {name}: {self.unchecked}."
@@ -111,7 +118,7 @@ async def losses_without(
     leaving = frozenset(names).difference(_settled.get())
     if not leaving:
         return Losses("")
-    losses = Losses(some(leaving))
+    losses = Losses(abbreviated_list(leaving))
     try:
         async with asyncio.timeout(session.seconds(timeout_seconds) / 2):
             await _Search(session, await session.read(read_consortium), leaving, losses).run()
@@ -128,7 +135,10 @@ async def check_revocation(
     """Raises IDENTITY_NEEDED if a sign-off of their own member needs them. Warns of the rest."""
     losses = await losses_without(session, identities, timeout_seconds)
     if losses.sign_offs:
-        detail = f"without {losses.name} the sign-off of {some(losses.sign_offs)} cannot be met"
+        detail = (
+            f"without {losses.name} the sign-off of {abbreviated_list(losses.sign_offs)} cannot be"
+            " met"
+        )
         raise LedgerError(Code.IDENTITY_NEEDED, detail)
     if losses.is_in_doubt:
         detail = f"sign-offs name {losses.name}, and {losses.unchecked}; allow more time"

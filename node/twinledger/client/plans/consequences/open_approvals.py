@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
-from twinledger.client.plans.consequences.cache import UNCHECKED, harmless
+from twinledger.client.plans.consequences.cache import UNCHECKED, escape_untrusted
 from twinledger.client.plans.consequences.needed_parties import open_approvals
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.proofs.wording.phrases import listing
@@ -32,7 +32,9 @@ class OpenApprovals(NamedTuple):
         """Returns the findings if these twins get other terms."""
         touched = [record for record in self.records if not changed.isdisjoint(record.twins)]
         voided = {
-            str(each.number): f"{each.number} ({harmless(min(changed.intersection(each.twins)))})"
+            str(
+                each.number
+            ): f"{each.number} ({escape_untrusted(min(changed.intersection(each.twins)))})"
             for each in reversed(touched[:_NAMED_MAX])
             if not await session.read(partial(_is_outdated, each.number))
         }

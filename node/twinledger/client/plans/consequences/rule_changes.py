@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences import chains, rule_checking
-from twinledger.client.plans.consequences.cache import RuleCache, harmless
+from twinledger.client.plans.consequences.cache import RuleCache, escape_untrusted
 from twinledger.client.plans.consequences.excerpt import Excerpt
 from twinledger.client.plans.consequences.rulebook import Rulebook
 from twinledger.client.records.rules import RuleRecord
@@ -54,8 +54,8 @@ async def _of_endings(
             text += f" free one: {Step.END_RULE.inline(rule=name)}"
             findings.append(Finding("RULE_STAYS", text, rule=name))
         elif twin := after.twins.get(operation.end_rule.twin_id):
-            twin_id = harmless(twin.standing.id)
-            owner = harmless(twin.standing.owner)
+            twin_id = escape_untrusted(twin.standing.id)
+            owner = escape_untrusted(twin.standing.owner)
             for rule_id, staying in after.book.binding(twin.standing).items():
                 if staying.name == operation.end_rule.rule:
                     text = f"{owner} has accepted {rule_id}, which binds {twin_id} afterwards."
@@ -123,4 +123,7 @@ async def _pitfalls(
 
 def _scope(rule: RuleRecord) -> str:
     subtypes = " and its subtypes" * rule.definition.second.subtypes
-    return rule.definition.twin_id or f"the twins of {harmless(rule.definition.model)}{subtypes}"
+    return (
+        rule.definition.twin_id
+        or f"the twins of {escape_untrusted(rule.definition.model)}{subtypes}"
+    )

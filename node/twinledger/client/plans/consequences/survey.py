@@ -14,7 +14,7 @@ from twinledger.client.plans.consequences.needed_parties import read_identity
 from twinledger.client.plans.consequences.rule_rights import sampled_ids
 from twinledger.client.plans.order import changed_twin
 from twinledger.client.reading import twin_requests
-from twinledger.client.reading.best_effort import some
+from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.errors import Code, suppress_codes
@@ -115,8 +115,10 @@ class Survey:
             {operation.put_fleet_rule.model for operation in operations} - {"", *used}
         ):
             if after.fleets and not model.startswith(CHECKED_PREFIX):
-                text = f"No twin of {member} has the free label {some([model])}, so this applies"
-                text += " to none now."
+                text = (
+                    f"No twin of {member} has the free label {abbreviated_list([model])}, so this"
+                    " applies to none now."
+                )
                 findings.append(Finding("FLEET_IS_EMPTY", text, model=model))
         return findings
 

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator, Sequence
 
-from twinledger.client.plans.consequences.cache import harmless
-from twinledger.client.reading.best_effort import some
+from twinledger.client.plans.consequences.cache import escape_untrusted
+from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.proofs.wording.rule_terms import coming_with
@@ -12,9 +12,12 @@ from twinledger.core.twins.content.records import Content
 
 def sale_warning(twin_id: str, new_owner: str, versions: Sequence[str]) -> Finding:
     """Returns the warning for a transfer that some rules follow."""
-    show = Step.SHOW_RULE.inline(rule=harmless(versions[0]))
-    coming = coming_with(harmless(twin_id), len(versions))
-    text = f"{coming}, and {harmless(new_owner)} agrees by signing: {some(versions)}."
+    show = Step.SHOW_RULE.inline(rule=escape_untrusted(versions[0]))
+    coming = coming_with(escape_untrusted(twin_id), len(versions))
+    text = (
+        f"{coming}, and {escape_untrusted(new_owner)} agrees by signing:"
+        f" {abbreviated_list(versions)}."
+    )
     advised = f"{text} To read {'it' if len(versions) == 1 else 'the first'}: {show}"
     return Finding("RULE_FOLLOWS", advised, twin=twin_id, problem=text, rule=" ".join(versions))
 
@@ -26,8 +29,11 @@ def kept_content(twin_id: str, contents: Sequence[Content], buyer: str) -> Itera
         for content in contents
         if not content.erased and buyer not in content.present_holders
     ]:
-        text = f"Private values and files keep their readers, so {buyer} does not get {some(kept)}"
-        text += f" with {twin_id}. To hand those over, share them before the transfer."
+        text = (
+            f"Private values and files keep their readers, so {buyer} does not get"
+            f" {abbreviated_list(kept)} with {twin_id}. To hand those over, share them before the"
+            " transfer."
+        )
         yield Finding("CONTENT_STAYS", text, twin=twin_id)
 
 
@@ -35,8 +41,9 @@ def kept_series(twin_id: str, series: Sequence[str], buyer: str) -> Iterator[Fin
     """Yields what a sale does to a twin's private series, if it has any."""
     if series:
         text = (
-            f"The private samples of {twin_id} so far ({some(series)}) keep their readers, and the"
-            f" sale does not add {buyer}. New ones stay private: for {buyer} alone, unless it names"
-            " readers or has made the model private. To hand over the past, export it."
+            f"The private samples of {twin_id} so far ({abbreviated_list(series)}) keep their"
+            f" readers, and the sale does not add {buyer}. New ones stay private: for {buyer}"
+            " alone, unless it names readers or has made the model private. To hand over the"
+            " past, export it."
         )
         yield Finding("SERIES_STAYS", text, twin=twin_id)

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from twinledger.client.plans.rehearsing.stand_in import Binding
-from twinledger.client.reading.best_effort import some
+from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.client.records.rules import RuleFirings
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.untrusted import printable
@@ -63,7 +63,8 @@ def refusal(firings: Sequence[RuleFirings]) -> LedgerError | None:
     harmful = [rule_firings for rule_firings in firings if rule_firings.old_commands]
     sentences = [
         f"the rule {it.rule} {'would' if it.count >= it.old_commands else 'may'} fire"
-        f" {plural(it.old_commands, 'time')} for {some(it.twins)}, and it {listing(it.actions)}"
+        f" {plural(it.old_commands, 'time')} for {abbreviated_list(it.twins)}, and it"
+        f" {listing(it.actions)}"
         for it in harmful[:_NAMED_MAX]
     ]
     if more := harmful[_NAMED_MAX:]:

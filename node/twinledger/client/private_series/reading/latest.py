@@ -16,7 +16,7 @@ from twinledger.client.private_series.reading.answers import warn_of_gaps
 from twinledger.client.private_series.reading.excerpts import Segment, check_number, gap_of
 from twinledger.client.private_series.reading.holder_calls import HolderCalls
 from twinledger.client.private_series.reading.pages import SeriesPages, require
-from twinledger.client.reading.best_effort import some
+from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.client.reading.proven_records import transactions_of
 from twinledger.client.reading.verified_reads import Reads, VerifiedReads
 from twinledger.client.records.twins import LatestSample, Twin, TwinUpdate
@@ -53,7 +53,7 @@ async def with_latest(
     samples = [await reading.latest(series, hints) for series in twin.private_series]
     if doubtful := [sample.name for sample in samples if sample.gaps]:
         gaps = merged(gap for sample in samples for gap in sample.gaps)
-        warn_of_gaps(twin.id, some(doubtful), gaps, may_raise=False)
+        warn_of_gaps(twin.id, abbreviated_list(doubtful), gaps, may_raise=False)
     return _with(twin, samples)
 
 

@@ -19,7 +19,7 @@ from twinledger.client.private_series.reading.excerpts import Segment, check_num
 from twinledger.client.private_series.reading.holder_calls import HolderCalls
 from twinledger.client.private_series.reading.late_segments import LateSegments, Missed
 from twinledger.client.private_series.reading.pages import SeriesPages, require
-from twinledger.client.reading.best_effort import some
+from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import TwinUpdate
 from twinledger.client.samples import Samples, batch_message, cut_into_batches
@@ -67,7 +67,7 @@ class _Arrived:
         gaps = {name: merged(each) for name, each in self.gaps.items() if each}
         if gaps:
             every = merged(gap for each in gaps.values() for gap in each)
-            warn_of_gaps(twin_id, some(gaps), every, may_raise=False)
+            warn_of_gaps(twin_id, abbreviated_list(gaps), every, may_raise=False)
         if record.record.batches or gaps:
             yield replace(notice, twin_id=twin_id, operation=record, _gaps=gaps)
         for name, corrections in self.corrections.items():

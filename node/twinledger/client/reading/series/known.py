@@ -5,7 +5,7 @@ from typing import Final
 
 from twinledger.client.connection.session import Session
 from twinledger.client.reading import twin_requests
-from twinledger.client.reading.best_effort import some
+from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.client.reading.model_records import with_needed
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.core.inputs.fitting import ResolvedModel
@@ -29,11 +29,11 @@ async def require_series(session: Session, reads: Reads, twin_id: str, series: s
     if series in twin.reported:
         detail = f"{series} is a property of {twin_id}, whose values are in the twin's history"
     else:
-        detail = f"{twin_id} has no series {series}; it has {some(names) or 'none'}"
+        detail = f"{twin_id} has no series {series}; it has {abbreviated_list(names) or 'none'}"
         if twin.partial:
             detail += " that you may read"
         if len(names) > _NAMED_MAX and (near := get_close_matches(series, names, n=1)):
-            detail += f"; the nearest name is {some(near)}"
+            detail += f"; the nearest name is {abbreviated_list(near)}"
     raise LedgerError(Code.SERIES_NOT_FOUND, detail)
 
 

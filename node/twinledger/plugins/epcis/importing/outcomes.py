@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Any, Final, TypeAlias
 
 from twinledger.bulk.importing.comparison import identity
-from twinledger.client.reading.best_effort import some
+from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.escapes import path_name, twin_name
 from twinledger.core.ledger.names import Section
@@ -76,7 +76,7 @@ class Outcomes:
         return [
             Finding(
                 "NOT_RESTORED" if template == _NOT_RESTORED else "DOUBTFUL_FACT",
-                template.format(some(own)),
+                template.format(abbreviated_list(own)),
             )
             for template, own in self._doubts.items()
         ]

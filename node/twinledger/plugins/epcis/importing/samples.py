@@ -7,7 +7,7 @@ from typing import Any, Final, TypeAlias
 from twinledger.bulk.importing.comparison import Comparison, identity
 from twinledger.bulk.importing.staging import Staging
 from twinledger.bulk.records import Fate, Item, Loss, Note, Position, SampleRun, Tally
-from twinledger.client.reading.best_effort import some
+from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.core.inputs.fitting import Slot
 from twinledger.core.proofs.wording.phrases import plural
 from twinledger.plugins.epcis.documents.sensors import Reading
@@ -114,7 +114,7 @@ class SampleStager:
             self._staging.add(Tally(Item.READINGS, Fate.READ, len(samples)))
             self._stage(key, samples, is_from_ledger=False, unit=unit)
         if units:
-            stored = some([f"{series} in {unit}" for series, unit in units.items()])
+            stored = abbreviated_list([f"{series} in {unit}" for series, unit in units.items()])
             self._staging.add(Note(f"twins without a model get {stored}"))
 
     def _stage(

@@ -17,7 +17,7 @@ from twinledger.bulk.importing.plan import OnConflict
 from twinledger.bulk.importing.staging import Staging
 from twinledger.bulk.importing.standard import Client, Standard
 from twinledger.bulk.records import Fate, Item, Loss, Note, Position, Refusal, Tally, TwinEntry
-from twinledger.client.reading.best_effort import some
+from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.core.consortium.members import Consortium
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.canonical import Timestamp
@@ -271,7 +271,7 @@ class _Events:
             if entry.event.key not in declared
         ]
         if devices := {twin_id for doubt in doubts for twin_id in doubt or ()}:
-            warn([Finding("DOUBTFUL_FACT", _UNFOUNDED.format(some(devices)))])
+            warn([Finding("DOUBTFUL_FACT", _UNFOUNDED.format(abbreviated_list(devices)))])
         if set() in doubts:
             warn([Finding("DOUBTFUL_FACT", _UNKNOWN_WRITER)])
         if count := sum(

@@ -11,7 +11,7 @@ from twinledger.bulk.importing.findings import cause_of
 from twinledger.bulk.importing.standard import Client
 from twinledger.bulk.records import Position
 from twinledger.client.correcting.corrector import SeriesCorrector, Wanted
-from twinledger.client.reading.best_effort import some
+from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.client.reading.custody import ENTRIES_MAX, read_custody
 from twinledger.client.series_reads import SeriesReader
 from twinledger.core.inputs.findings import Finding
@@ -136,12 +136,16 @@ class Withdrawals:
                 self._planned.append(withdrawal)
         if count := sum(len(withdrawal.samples) for withdrawal in self._planned):
             comparison.new["withdrawals"] += count
-            names = some({twin_name(withdrawal.twin_id) for withdrawal in self._planned})
+            names = abbreviated_list(
+                {twin_name(withdrawal.twin_id) for withdrawal in self._planned}
+            )
             note = f"error declarations withdraw {plural(count, 'sample')} of {names}"
             comparison.notes.append(f"{note}; the old values stay on the ledger")
         if self._upheld:
             text = f"other events state {plural(len(self._upheld), 'reading')} of wrong events too"
-            comparison.notes.append(f"not withdrawn, since {text}: {some({*self._upheld})}")
+            comparison.notes.append(
+                f"not withdrawn, since {text}: {abbreviated_list({*self._upheld})}"
+            )
         if self._denied:
             comparison.losses[FOREIGN] += self._denied
 
