@@ -53,8 +53,8 @@ MUTANTS = (
     Mutant(
         "candidate-asks-before-its-own-sync",
         "transitions/election.py",
-        "        core.send_after_sync(VoteRequest(",
-        "        core.send(VoteRequest(",
+        "        core.send_after_sync(\n            VoteRequest(",
+        "        core.send(\n            VoteRequest(",
     ),
     Mutant(
         "leader-counts-itself-before-its-sync",
@@ -90,8 +90,8 @@ MUTANTS = (
     Mutant(
         "vote-survives-into-the-next-term",
         "transitions/roles.py",
-        "    core.term, core.vote, core.proof = proof.term, None, proof\n",
-        "    core.term, core.proof = proof.term, proof\n",
+        "    core.term = proof.term\n    core.vote = None\n",
+        "    core.term = proof.term\n",
     ),
     Mutant(
         "no-up-to-date-check",
@@ -163,8 +163,8 @@ MUTANTS = (
     Mutant(
         "signatures-unchecked",
         "transitions/proof_checks.py",
-        " for node, each in proof.signatures if verify(node, signed, each)}",
-        " for node, each in proof.signatures}",
+        " for node, signature in proof.signatures if verify(node, signed, signature)}",
+        " for node, signature in proof.signatures}",
     ),
     Mutant(
         "leader-followed-without-votes",
@@ -545,7 +545,7 @@ MUTANTS = (
     Mutant(
         "leader-spins-while-a-follower-waits",
         "progress.py",
-        "            self.next, self.paused = Index(index + 1), not advanced",
+        "            self.next = Index(index + 1)\n            self.paused = not advanced",
         "            self.become_replicate()",
     ),
     # Membership (M1 to M8, CCF 6, governed membership).

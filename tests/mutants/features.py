@@ -49,8 +49,8 @@ MUTANTS = (
     Mutant(
         "leg-begins-at-the-block-and-not-at-the-stated-time",
         "core/twins/private/legs.py",
-        "self._context.height, max(it.from_us, self._entry.since_us)",
-        "self._context.height, max(it.from_us, self._context.time_us)",
+        "cut_us = max(binding.from_us, self._entry.since_us)",
+        "cut_us = max(binding.from_us, self._context.time_us)",
     ),
     Mutant(
         "client-ignores-a-private-correction",
@@ -91,8 +91,8 @@ MUTANTS = (
     Mutant(
         "sale-does-not-end-the-period-of-the-seller",
         "core/twins/private/changing.py",
-        "replace(ended(it, context), sold=height)",
-        "replace(it, sold=height)",
+        "replace(ended(binding, context), sold=height)",
+        "replace(binding, sold=height)",
     ),
 )
 

@@ -95,7 +95,7 @@ else:
         )
 
         for part in (log, messages, progress, quorum_proof, raft, ready, settings):
-            globals().update({each: vars(part)[each] for each in __all__ if each in vars(part)})
+            globals().update({name: vars(part)[name] for name in __all__ if name in vars(part)})
         return globals()[name]
 
 

@@ -165,7 +165,7 @@ class Log:
         if last > floor and self._term(last) <= term:
             return last
         candidates = range(floor + 1, last + 1)
-        count = bisect_right(candidates, term, key=lambda each: self._term(Index(each)))
+        count = bisect_right(candidates, term, key=lambda position: self._term(Index(position)))
         return min(index, Index(floor + count))
 
     def append(self, entries: tuple[Entry, ...]) -> None:

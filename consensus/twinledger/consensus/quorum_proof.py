@@ -76,7 +76,7 @@ class QuorumProof:
 
     def encode(self) -> bytes:
         """Returns the bytes that `decode` reads."""
-        signed = (_short(node.encode()) + _short(each) for node, each in self.signatures)
+        signed = (_short(node.encode()) + _short(signature) for node, signature in self.signatures)
         header = _HEADER.pack(self.term, self.elected) + _short(self.candidate.encode())
         return header + b"".join(signed)
 

@@ -97,7 +97,7 @@ class Journal:
     def truncate(self, index: int) -> None:
         """Deletes the entry at `index` and all above it."""
         del self._entries[max(0, index - self.base - 1) :]
-        self.damaged = {each for each in self.damaged if each < index}
+        self.damaged = {damaged_index for damaged_index in self.damaged if damaged_index < index}
 
     def append(self, entries: Iterable[Entry]) -> None:
         """Appends entries."""
@@ -111,7 +111,7 @@ class Journal:
         self.base = index
         self.base_term = term
         self.base_hash = entry_hash
-        self.damaged = {each for each in self.damaged if each > index}
+        self.damaged = {damaged_index for damaged_index in self.damaged if damaged_index > index}
 
     def restart_at(self, snapshot: Snapshot) -> None:
         """Replaces the log with a snapshot."""

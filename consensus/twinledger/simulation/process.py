@@ -201,7 +201,10 @@ class Process:
 
     def fetched(self, snapshot: Snapshot) -> int:
         """Returns how many chunks of this snapshot are here."""
-        return self.chunks[1] if self.chunks is not None and self.chunks[0] == snapshot else 0
+        if self.chunks is None:
+            return 0
+        being_fetched, count = self.chunks
+        return count if being_fetched == snapshot else 0
 
     def keep_chunk(self, snapshot: Snapshot) -> None:
         """Stores one more chunk."""

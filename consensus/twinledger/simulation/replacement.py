@@ -102,9 +102,9 @@ class Replacement:
         agreed = self._agreed()
         wanted = self._wanted(agreed, process.number, self._open[process.number])
         leaders = [
-            (one, one.raft)
-            for one in self._processes.values()
-            if one.raft is not None and one.raft.role is Role.LEADER and not one.paused
+            (process, process.raft)
+            for process in self._processes.values()
+            if process.raft is not None and process.raft.role is Role.LEADER and not process.paused
         ]
         if wanted != agreed and leaders:
             self._propose(*self._random.choice(leaders), wanted)

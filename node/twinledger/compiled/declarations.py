@@ -17,14 +17,14 @@ def as_declared(kind: type) -> type:
         return kind
     source = FOLDER.parents[1] / f"{kind.__module__.replace('.', '/')}.py"
     (definition,) = [
-        each
-        for each in ast.parse(source.read_bytes()).body
-        if isinstance(each, ast.ClassDef) and each.name == kind.__name__
+        statement
+        for statement in ast.parse(source.read_bytes()).body
+        if isinstance(statement, ast.ClassDef) and statement.name == kind.__name__
     ]
     annotations = {
-        ast.unparse(each.target): ast.unparse(each.annotation)
-        for each in definition.body
-        if isinstance(each, ast.AnnAssign)
+        ast.unparse(statement.target): ast.unparse(statement.annotation)
+        for statement in definition.body
+        if isinstance(statement, ast.AnnAssign)
     }
     content = {
         "__module__": kind.__module__,

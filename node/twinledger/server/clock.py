@@ -176,7 +176,7 @@ class Clock:
         own = self.machine_us() - self.timer_us()
         every = (own, *self._others.values())
         now = self._median(own)
-        return 2 * sum(abs(each - now) <= WRONG_US for each in every) > len(every) > 1
+        return 2 * sum(abs(time_us - now) <= WRONG_US for time_us in every) > len(every) > 1
 
     def signal(self, node: NodeId) -> ClockSignal:
         """Returns the signal to send to a node now."""

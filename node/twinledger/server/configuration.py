@@ -233,8 +233,8 @@ def load(path: Path, text: str | None = None) -> Configuration:
     configuration = _with_absolute_paths(configuration, path.resolve().parent)
     _require_content_apart(configuration, path)
     if os.geteuid() == 0:
-        for each in (path.absolute().parent, path, configuration.node.data_dir):
-            _require_owned_by_root(each)
+        for owned_path in (path.absolute().parent, path, configuration.node.data_dir):
+            _require_owned_by_root(owned_path)
     return configuration
 
 

@@ -34,7 +34,13 @@ class Shape:
     def of(cls, kind: Descriptor) -> "Shape":
         """Returns the shape of a message type, which must not contain itself."""
         messages = ((field.number, field.message_type) for field in kind.fields)
-        return cls({number: cls.of(each) for number, each in messages if each is not None})
+        return cls(
+            {
+                number: cls.of(descriptor)
+                for number, descriptor in messages
+                if descriptor is not None
+            }
+        )
 
 
 def check_parts(raw: bytes, shape: Shape, most: int = PARTS_MAX) -> None:

@@ -53,13 +53,21 @@ _STARTING: Final = Report(["The node is starting or stopping."])
 _BUSY: Final = Report(["The node does not answer."])
 
 
+class _Request(NamedTuple):
+    """A request for a report: the function that was called, its answer, and when it was made."""
+
+    ask: Callable[[], Future[Report]]
+    answer: asyncio.Future[Report]
+    made_s: float
+
+
 @dataclass(slots=True)
 class Probes:
     """Answers the three paths. `follow` is for the node's thread, and all else for the port's."""
 
     _ask: Callable[[], Future[Report]] | None = None
-    _asked: tuple[Callable[[], Future[Report]], asyncio.Future[Report], float] | None = None
-    """The latest request: whom it went to, its answer, and when it was made."""
+    _request: _Request | None = None
+    """The latest request for a report."""
     _rendered: tuple[float, bytes] = field(default=(-math.inf, b""))
 
     def follow(self, ports: Ports | None) -> None:
@@ -99,26 +107,33 @@ class Probes:
 
     async def _report(self) -> Report:
         """Returns a fresh report. The node has at most one request to answer at a time."""
-        ask, asked = self._ask, self._asked
+        ask = self._ask
+        request = self._request
         if ask is None:
             return _STARTING
-        if asked is None or asked[0] is not ask or (asked[1].done() and self._waited_s() > FRESH_S):
-            asked = self._asked = ask, asyncio.wrap_future(ask()), time.monotonic()
-        await asyncio.wait([asked[1]], timeout=_WAIT_S)
-        return asked[1].result() if asked[1].done() else _BUSY
+        if (
+            request is None
+            or request.ask is not ask
+            or (request.answer.done() and self._waited_s() > FRESH_S)
+        ):
+            request = self._request = _Request(ask, asyncio.wrap_future(ask()), time.monotonic())
+        await asyncio.wait([request.answer], timeout=_WAIT_S)
+        return request.answer.result() if request.answer.done() else _BUSY
 
     def _waited_s(self) -> float:
-        return time.monotonic() - self._asked[2] if self._asked else 0.0
+        return time.monotonic() - self._request.made_s if self._request else 0.0
 
     async def _metrics(self) -> bytes:
         report = await self._report()
-        if time.monotonic() - self._rendered[0] > FRESH_S:
+        rendered_s, _ = self._rendered
+        if time.monotonic() - rendered_s > FRESH_S:
             status = report.status
             if status and report.content:
                 backed_up_at_us = await asyncio.to_thread(last_backup_us, report.content)
                 status = replace(status, content_backed_up_at_us=backed_up_at_us)
             self._rendered = time.monotonic(), generate_latest(_Metrics(status))
-        return self._rendered[1]
+        _, body = self._rendered
+        return body
 
 
 def _report_of(ports: Ports) -> Report:

@@ -26,7 +26,7 @@ def loopback_warnings(resources: Resources, ports: Iterable[Port]) -> list[str]:
     for port in ports:
         setting, address = ("peer", listen.peer) if port.for_nodes else ("client", listen.client)
         host, number = host_and_port(address)
-        if all(each.is_loopback for each in port.hosts) and not names_loopback(host):
+        if all(host.is_loopback for host in port.hosts) and not names_loopback(host):
             warnings.append(
                 f"{host} resolves to loopback here, so no other machine reaches the port of"
                 f' {port.name}. Set {setting} = "0.0.0.0:{number}" under [listen], or correct'

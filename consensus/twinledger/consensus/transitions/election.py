@@ -79,8 +79,17 @@ def _ask_for_pre_votes(core: Core, transfer_signature: bytes = b"") -> None:
     """Requests pre-votes; `transfer_signature` is the leader's, if it is handing over to us."""
     term = Term(core.term + 1)
     for voter in _other_voters(core):
-        newest = (core.log.last_index, core.log.last_term)
-        core.send(PreVoteRequest(core.node, voter, term, *newest, core.proof, transfer_signature))
+        core.send(
+            PreVoteRequest(
+                core.node,
+                voter,
+                term,
+                core.log.last_index,
+                core.log.last_term,
+                core.proof,
+                transfer_signature,
+            )
+        )
     _record_vote(core, core.node, _sign(core, Statement.PRE_VOTE, term, core.node))
 
 
@@ -99,9 +108,12 @@ def renew_votes(core: Core) -> None:
 
 def _ask_for_votes(core: Core, pre_votes: QuorumProof | None) -> None:
     core.asked_configuration = core.configuration
-    newest = (core.log.last_index, core.log.last_term)
     for voter in _other_voters(core):
-        core.send_after_sync(VoteRequest(core.node, voter, core.term, *newest, pre_votes))
+        core.send_after_sync(
+            VoteRequest(
+                core.node, voter, core.term, core.log.last_index, core.log.last_term, pre_votes
+            )
+        )
 
 
 def _campaign(core: Core) -> None:
@@ -247,7 +259,7 @@ def _record_vote(core: Core, voter: NodeId, signature: bytes) -> None:
     if core.role is LEADER:
         core.proof = _proof(core, core.term, elected=True)
         return
-    answers = {node: bool(each) for node, each in core.votes.items()}
+    answers = {node: bool(signature) for node, signature in core.votes.items()}
     configuration = core.configuration
     result = quorum.joint_vote(configuration.voters, configuration.outgoing, answers)
     if result is WON and core.role is CANDIDATE:
@@ -274,8 +286,8 @@ def _lead(core: Core) -> None:
 
 def _proof(core: Core, term: Term, *, elected: bool) -> QuorumProof:
     """Returns the proof made of the signatures that voters gave this candidate."""
-    signed = [(node, each) for node, each in sorted(core.votes.items()) if each]
-    signatures = tuple([(node, each) for node, each in signed if _may_vote(core, node)])
+    signed = [(node, signature) for node, signature in sorted(core.votes.items()) if signature]
+    signatures = tuple([(node, signature) for node, signature in signed if _may_vote(core, node)])
     return QuorumProof(term, core.node, elected, signatures)
 
 

@@ -63,7 +63,7 @@ def double_voters(
 
 def _signers(core: Core, proof: QuorumProof) -> dict[NodeId, bool]:
     signed, verify = proof.statement, core.signatures.verify
-    return {node: True for node, each in proof.signatures if verify(node, signed, each)}
+    return {node: True for node, signature in proof.signatures if verify(node, signed, signature)}
 
 
 def is_successor(core: Core, request: PreVoteRequest) -> bool:

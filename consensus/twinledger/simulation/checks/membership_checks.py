@@ -32,7 +32,8 @@ class MembershipChecker:
 
     def in_force(self, process: Process) -> Configuration:
         """Returns the newest configuration in this node's log."""
-        return self._configurations[process.id][-1][1]
+        _, newest = self._configurations[process.id][-1]
+        return newest
 
     def came_up(self, process: Process) -> None:
         """Reads the configurations from the log of a node that has just started."""

@@ -138,9 +138,9 @@ class Liar:
             self._keep(Statement.VOTE, response)
 
     def _keep(self, kind: Statement, response: PreVoteResponse | VoteResponse) -> None:
-        old = [each for each in self._signed if each[1] < self._term - 1]
-        for each in old:
-            del self._signed[each]
+        old = [(old_kind, term) for old_kind, term in self._signed if term < self._term - 1]
+        for key in old:
+            del self._signed[key]
         signed = self._signed.setdefault((kind, response.term), {})
         signed[response.sender] = response.signature
 
@@ -289,14 +289,25 @@ class Liar:
             index = min(self._any_index(), Index(MAX_NUMBER))
             term = self._near_term()
             content = self._random_hash()
-        previous = (index, term, content)
+        previous_index = index
+        previous_term = term
+        previous_hash = content
         entries = list[Entry]()
         for _ in range(self._random.randint(0, 3)):
             index = Index(index + 1)
             term = max(term, mine)
             entries.append(make_entry(content, index, term, *self._any_payload()))
             content = entries[-1].hash
-        return Append(self.node, node, mine, *previous, tuple(entries), self._any_index())
+        return Append(
+            self.node,
+            node,
+            mine,
+            previous_index,
+            previous_term,
+            previous_hash,
+            tuple(entries),
+            self._any_index(),
+        )
 
     def _any_payload(self) -> tuple[EntryKind, bytes]:
         if happens(self._random, 0.1):
@@ -401,7 +412,9 @@ class Liar:
     def _recombined(self) -> QuorumProof:
         """Returns a seen proof with signatures dropped, its own added, and maybe another kind."""
         seen = self._random.choice(self._proofs)
-        signed = {node: each for node, each in seen.signatures if happens(self._random, 0.7)}
+        signed = {
+            node: signature for node, signature in seen.signatures if happens(self._random, 0.7)
+        }
         kind = Statement.VOTE if seen.elected else Statement.PRE_VOTE
         signed[self.node] = self._sign(kind, seen.term, seen.candidate)
         elected = seen.elected != happens(self._random, 0.3)

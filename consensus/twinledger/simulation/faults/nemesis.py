@@ -297,7 +297,7 @@ class Nemesis:
 
     def _may_damage(self, process: Process) -> bool:
         """Returns whether a quorum stays intact if this node's disk is damaged."""
-        corrupt = [one for one in self._all() if one.damaged or one.disk.corrupt]
+        corrupt = [process for process in self._all() if process.damaged or process.disk.corrupt]
         most = 1 if "govern" in self._knobs.faults else self._voters
         bound = min(most, (self._voters - 1) // 2)
         return process.number < self._voters and process not in corrupt and len(corrupt) < bound

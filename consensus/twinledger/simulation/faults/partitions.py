@@ -11,10 +11,10 @@ Nodes = Sequence[NodeId]
 Shape = Callable[[Random, Nodes, NodeId], set[Link]]
 
 
-def between(one: Iterable[NodeId], other: Iterable[NodeId]) -> set[Link]:
+def between(side: Iterable[NodeId], other_side: Iterable[NodeId]) -> set[Link]:
     """Returns the links between two groups, in both directions."""
-    others = list(other)
-    pairs = [(left, right) for left in one for right in others if left != right]
+    others = list(other_side)
+    pairs = [(left, right) for left in side for right in others if left != right]
     return {*pairs, *((right, left) for left, right in pairs)}
 
 
@@ -53,10 +53,10 @@ def ring(random: Random, nodes: Nodes, leader: NodeId) -> set[Link]:
     order = random.sample(nodes, len(nodes))
     count = len(order)
     return {
-        (order[one], order[other])
-        for one in range(count)
+        (order[position], order[other])
+        for position in range(count)
         for other in range(count)
-        if (one - other) % count not in (0, 1, count - 1)
+        if (position - other) % count not in (0, 1, count - 1)
     }
 
 

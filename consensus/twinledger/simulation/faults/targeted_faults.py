@@ -82,7 +82,7 @@ class TargetedFaults:
             return
         self._campaigned = message.term
         if self._random.random() < 2 * self._probability:
-            others = [one for one in self._processes.values() if one is not process]
+            others = [other for other in self._processes.values() if other is not process]
             if others:
                 self._scheduler.after(
                     1, self._nemesis.call_to_campaign, self._random.choice(others)

@@ -60,7 +60,9 @@ def leave(
     """
     ordering = load_configuration(state).members
     left = [(member, node) for node in nodes if node.node_id in ordering]
-    leaving = sorted((*consortium.leaving, *left), key=lambda each: each[1].node_id)
+    leaving = sorted(
+        (*consortium.leaving, *left), key=lambda member_and_node: member_and_node[1].node_id
+    )
     return replace(consortium, leaving=tuple(leaving))
 
 
@@ -157,7 +159,9 @@ def with_votes(consortium: Consortium, configuration: Configuration) -> Consorti
     its promotion.
     """
     ordering = configuration.members
-    leaving = tuple(each for each in consortium.leaving if each[1].node_id in ordering)
+    leaving = tuple(
+        (member, node) for member, node in consortium.leaving if node.node_id in ordering
+    )
     consortium = replace(consortium, leaving=leaving)
     if configuration.joint:
         return consortium

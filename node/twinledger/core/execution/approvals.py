@@ -75,7 +75,10 @@ class ApprovalPass:
             and approval_ground.signer_of(draft, answer, context.time_us)
         ]
         # Without an answer of this transaction, the record would give an older one as its end.
-        is_new = any(each.origin.transaction_id == context.transaction_id for each in answers)
+        is_new = any(
+            earlier_answer.origin.transaction_id == context.transaction_id
+            for earlier_answer in answers
+        )
         if len(answers) < approval.required or not is_new:
             return
         above = Overlay(draft)

@@ -132,7 +132,7 @@ def _reserve(sort: str, author: IdentityRecord) -> str:
 def _sort_of_all(operations: Sequence[ParsedOperation]) -> str:
     """Returns the least privileged sort among operations; empty for an ordinary write."""
     sorts = set(map(_sort_of, operations))
-    return next((each for each in ("", _UPKEEP) if each in sorts), _ESSENTIAL)
+    return next((sort for sort in ("", _UPKEEP) if sort in sorts), _ESSENTIAL)
 
 
 def _sort_of(operation: ParsedOperation) -> str:

@@ -153,7 +153,11 @@ def _date_and_clock(text: str) -> re.Match[str] | None:
         return None
     text = text if text.isascii() else text.translate(_SPACES)
     if not (match := _TIME.fullmatch(text)):
-        spellings = (it.expand(to) for form, to in _RESPELLINGS if (it := form.fullmatch(text)))
+        spellings = (
+            form_match.expand(to)
+            for form, to in _RESPELLINGS
+            if (form_match := form.fullmatch(text))
+        )
         match = _TIME.fullmatch(next(spellings, ""))
     word = match and _MONTH_WORD.search(match[1])
     return None if word and word[0].lower() not in MONTHS else match

@@ -90,4 +90,6 @@ def units_by_type(*, extended: bool) -> dict[str, tuple[str, ...]]:
     def chosen(words: list[str]) -> tuple[str, ...]:
         return tuple(word.lstrip("+") for word in words if extended or word[0] != "+")
 
-    return {each: chosen(units) for _, types, units in _ROWS for each in chosen(types)}
+    return {
+        semantic_type: chosen(units) for _, types, units in _ROWS for semantic_type in chosen(types)
+    }

@@ -228,8 +228,10 @@ def _declared(
 def _measure(text: str, *, takes_unit: bool) -> tuple[CanonicalValue, str]:
     """Reads a text that must be a number, such as +5, 12,5 or 212 °F. Any other stays a text."""
     measure = numerals.read_measure(text, takes_comma=True)
-    if measure and (takes_unit or not measure[1]):
-        return value_from_json(measure[0]), measure[1]
+    if measure:
+        number, unit = measure
+        if takes_unit or not unit:
+            return value_from_json(number), unit
     return text, ""
 
 

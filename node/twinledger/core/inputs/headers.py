@@ -73,7 +73,10 @@ _MEDIUM_VOLTAGE: Final = "MV"
 
 def states_known_unit(text: str) -> bool:
     """Returns whether a result of `unit_in` has a unit that is known, if only by its name."""
-    return any(read_unit(it) or _FOREIGN.fullmatch(f"({bare_symbol(it)})") for it in text.split(OR))
+    return any(
+        read_unit(alternative) or _FOREIGN.fullmatch(f"({bare_symbol(alternative)})")
+        for alternative in text.split(OR)
+    )
 
 
 @lru_cache(maxsize=1024)
@@ -100,7 +103,11 @@ def unit_in(header: str) -> str:
 
 def _words(header: str) -> Iterator[str]:
     """Yields in braces the words that may be a unit, as in "ac_power_kw"."""
-    for match in (it for ending in _ENDINGS for it in ending.finditer(header[-_ENDING_MAX:])):
+    for match in (
+        ending_match
+        for ending in _ENDINGS
+        for ending_match in ending.finditer(header[-_ENDING_MAX:])
+    ):
         word = match[match.lastindex or 0].replace("_", "/")
         is_last = _QUALIFIERS.fullmatch(match.string, match.end())
         is_amount = _BEFORE_AMOUNT.search(match.string[: match.start() + 1])

@@ -67,7 +67,7 @@ def numeral_of(text: str, form: re.Pattern[str] = SHORT_UNIT) -> Numeral | None:
     if not match:
         return None
     digits, exponent, unit = match.groups("")
-    marks = "".join(mark for mark, it in _WITH_MARK.items() if it.fullmatch(digits))
+    marks = "".join(mark for mark, pattern in _WITH_MARK.items() if pattern.fullmatch(digits))
     return Numeral(digits, exponent, unit, marks) if marks else None
 
 

@@ -55,7 +55,7 @@ def split_mark(unit: str) -> tuple[Mark, str]:
 def mark_by_name(name: str) -> Mark:
     """Returns the mark that a header or a path implies. "Lift" may be a rise, or an elevator."""
     last = name.rpartition("/")[2]
-    words, last_words = (" ".join(_WORD.findall(each)) for each in (name, last))
+    words, last_words = (" ".join(_WORD.findall(text)) for text in (name, last))
     if _DELTA.search(last) or _ANYWHERE.search(last_words) or _AT_THE_END.search(words):
         return Mark.DIFFERENCE
     return Mark.DOUBTFUL if _DELTA.search(name) or _DOUBTFUL.search(words) else Mark.NONE

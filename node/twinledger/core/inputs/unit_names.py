@@ -118,7 +118,7 @@ _UNITS: Final = [
 ]
 NAMES: Final = {
     **{name: name for units in units_by_type(extended=True).values() for name in units},
-    **{it: name for _, (name, _, *symbols) in _UNITS for it in symbols},
+    **{unit_symbol: name for _, (name, _, *symbols) in _UNITS for unit_symbol in symbols},
     **{other: name for name, *others in map(str.split, _SPELLINGS.split(",")) for other in others},
 }
 SIZES: Final = {
@@ -131,15 +131,15 @@ SIZES: Final = {
     **{name: (kind, Fraction(size)) for kind, (name, size, *_) in _UNITS},
 }
 _PRINTED: Final = {
-    **{symbol(it).translate(_PLAIN): it for it in (*SIZES, *NAMES.values()) if symbol(it)},
+    **{symbol(unit).translate(_PLAIN): unit for unit in (*SIZES, *NAMES.values()) if symbol(unit)},
     "B": "byte",
 }
 """The symbols that pages print. In a header, those that `NAMES` lacks may be labels."""
 _CASELESS: Final = {
     **{
-        it.lower(): name
-        for it, name in (_PRINTED | NAMES).items()
-        if len(it) > _LETTERS and it[0] not in "mMnN" and "B" not in it
+        spelling.lower(): name
+        for spelling, name in (_PRINTED | NAMES).items()
+        if len(spelling) > _LETTERS and spelling[0] not in "mMnN" and "B" not in spelling
     },
     **{name.lower(): name for name in _PRINTED.values()},
     "feet": "foot",
@@ -169,7 +169,7 @@ def read_unit(text: str) -> str | None:
 @lru_cache(maxsize=1024)
 def symbols_like(text: str) -> tuple[str, ...]:
     """Returns the symbols that a text may be if its case was lost: mw is mW or MW."""
-    return tuple(each for each in _PRINTED if each.lower() == text.lower())
+    return tuple(printed for printed in _PRINTED if printed.lower() == text.lower())
 
 
 def bare_symbol(text: str) -> str:

@@ -100,9 +100,13 @@ def conversion(unit: str, wanted: str) -> Conversion | None:
         return SAME
     source = SIZES.get(unit)
     target = SIZES.get(wanted)
-    if not source or not target or source[0] != target[0]:
+    if not source or not target:
         return None
-    factor = source[1] / target[1]
+    source_kind, source_size = source
+    target_kind, target_size = target
+    if source_kind != target_kind:
+        return None
+    factor = source_size / target_size
     if is_difference:
         return Conversion(factor)
     return Conversion(factor, ZEROS.get(unit, 0) * factor - ZEROS.get(wanted, 0))

@@ -18,8 +18,10 @@ from twinledger.core.ledger.untrusted import excerpt
 _ISO_OFFSET: Final = re.compile(r"UTC|Z|[+-]\d\d(:?\d\d)?")
 _OFFSET_PARTS: Final = re.compile(r"(?ai)(?:utc|gmt)? ?([+-])(\d\d?)(?::?([0-5]\d))?")
 _NAMED_OFFSETS: Final = {"z": 0, "utc": 0, "gmt": 0, "cet": 1, "mez": 1, "cest": 2, "mesz": 2}
-_KNOWN_US: Final = (-700_000 * DAY_US, 2_900_000 * DAY_US)
-"""The years 53 to 9909. Beyond them a zone keeps its offset."""
+_KNOWN_FROM_US: Final = -700_000 * DAY_US
+"""In the year 53. Before it, a zone keeps its offset."""
+_KNOWN_TO_US: Final = 2_900_000 * DAY_US
+"""In the year 9909. After it, a zone keeps its offset."""
 
 
 @cache
@@ -98,7 +100,7 @@ def offset_us(time_us: int, zone: tzinfo) -> int:
 
 def local_text(time_us: int, zone: tzinfo) -> str:
     """Returns a time in ISO 8601 with the zone's offset; empty beyond the calendar."""
-    if not _KNOWN_US[0] <= time_us <= _KNOWN_US[1]:
+    if not _KNOWN_FROM_US <= time_us <= _KNOWN_TO_US:
         return ""
     time = _known(time_us).astimezone(zone)
     return time.isoformat(timespec="auto" if time.second or time.microsecond else "minutes")
@@ -138,7 +140,7 @@ def local_microseconds(time: date, zone: tzinfo) -> int:
 
 
 def _known(time_us: int) -> datetime:
-    return EPOCH + max(_KNOWN_US[0], min(time_us, _KNOWN_US[1])) * MICROSECOND
+    return EPOCH + max(_KNOWN_FROM_US, min(time_us, _KNOWN_TO_US)) * MICROSECOND
 
 
 def first_at(wall_us: int, zone: tzinfo) -> int:

@@ -41,7 +41,11 @@ def frozen[Value](declared: type[Value]) -> type[Value]:
     """Decorates a class as `@dataclass(frozen=True, slots=True)` does."""
     if declared.__bases__ != (object,):
         raise TypeError(f"{declared.__name__} has a base class, so it needs @dataclass")
-    slots = tuple(name for name, it in get_annotations(declared).items() if not _is_class_var(it))
+    slots = tuple(
+        name
+        for name, annotation in get_annotations(declared).items()
+        if not _is_class_var(annotation)
+    )
 
     def assign(self: Any, name: str, value: object) -> None:
         if type(self) is kind or name in slots:
@@ -94,6 +98,6 @@ def _generate(declared: type, name: str) -> Any:
     }
     members |= {"__annotations__": annotations, "__qualname__": declared.__qualname__}
     # Only with slots does __init__ assign the defaults of the fields that are not parameters.
-    slots = any(isinstance(each, Field) and not each.init for each in members.values())
+    slots = any(isinstance(member, Field) and not member.init for member in members.values())
     options = {"init": False, "repr": False, "eq": False, "slots": slots} | _GENERATED[name]
     return vars(dataclass(**options)(type(declared.__name__, (), members)))[name]

@@ -126,9 +126,9 @@ def is_within(path: str, top: str) -> bool:
     return f"{path}/".startswith(f"{top}/")
 
 
-def overlap(one: str, other: str) -> bool:
+def overlap(path: str, other: str) -> bool:
     """Returns whether one path lies at, above or below the other."""
-    return is_within(one, other) or is_within(other, one)
+    return is_within(path, other) or is_within(other, path)
 
 
 def relationship(text: str) -> RelationshipName:

@@ -56,7 +56,9 @@ def printable(text: str, length_max: int | None = None) -> str:
         return shortened(printable(text[: length_max + 1]), length_max)
     if text.isprintable():
         return text
-    return "".join(each if each.isprintable() else json.dumps(each)[1:-1] for each in text)
+    return "".join(
+        character if character.isprintable() else json.dumps(character)[1:-1] for character in text
+    )
 
 
 def from_node(text: str, length_max: int) -> str:

@@ -99,7 +99,7 @@ def _nearest(readings: Sequence[Recorded], time_us: int, window_us: int) -> Reco
     """Returns the nearest reading within a window; of several with one time, the first recorded."""
     after = bisect_left(readings, time_us, key=_time_of)
     neighbours = readings[max(0, after - 1) : after + 1]
-    nearest = min(neighbours, key=lambda each: abs(each.time_us - time_us), default=None)
+    nearest = min(neighbours, key=lambda event: abs(event.time_us - time_us), default=None)
     if nearest is None or abs(nearest.time_us - time_us) > window_us:
         return None
     return readings[bisect_left(readings, nearest.time_us, key=_time_of)]
@@ -203,7 +203,7 @@ def score_anomalies(
     )
     began = min(height for height, _ in predictions)
     # An event that is recorded again is neither another event nor news.
-    distinct = sorted({each.time_us: each for each in reversed(events)}.values())
+    distinct = sorted({event.time_us: event for event in reversed(events)}.values())
     scored = tuple(
         ScoredEvent(event.time_us, _lead_us(event, highs, window_us), event.height <= began)
         for event in distinct

@@ -71,7 +71,7 @@ def verify_approval(
     Raises:
         LedgerError: as `verify`, `decode_approval` and `check_approval`.
     """
-    return check_approval([verify(each, chain_id, trusted) for each in decode_approval(raw)])
+    return check_approval([verify(proof, chain_id, trusted) for proof in decode_approval(raw)])
 
 
 def record_of(proven: Proven) -> ApprovalRecord:
@@ -152,7 +152,7 @@ def _asked_hash(record: ApprovalRecord, asking: _Signed) -> bytes:
                 ask.lifetime_us,
                 ask.parties,
                 ask.required,
-                [each.SerializeToString() for each in ask.operations],
+                [operation.SerializeToString() for operation in ask.operations],
                 approval_salt(asking.body.salt, index),
             )
     raise _invalid("its first transaction did not ask for this approval")

@@ -151,7 +151,7 @@ def _read_anchor(value: Any) -> GenesisAnchor | HeadAnchor:
 def _read_changes(value: Any) -> tuple[ChangeProof | RecoveryProof, ...]:
     if type(value) is not list:
         _refuse("its changes are not a list")
-    return tuple([_read_change(_dict(each)) for each in value])
+    return tuple([_read_change(_dict(change)) for change in value])
 
 
 def _read_change(value: dict[str, Any]) -> ChangeProof | RecoveryProof:
@@ -199,7 +199,7 @@ def _to_value(record: Any) -> CanonicalValue:
         entries[name] = value if type(value) is bytes else _to_value(value)
     if not optional:
         return entries
-    return {name: each for name, each in entries.items() if each or name not in optional}
+    return {name: entry for name, entry in entries.items() if entry or name not in optional}
 
 
 def _read_record[R](kind: type[R], value: CanonicalValue) -> R:

@@ -489,8 +489,8 @@ Claim = (
     | FalseSealClaim
 )
 CLAIMS: dict[str, type[Claim]] = {
-    each.kind: each
-    for each in (
+    claim_type.kind: claim_type
+    for claim_type in (
         HeadClaim,
         TwinClaim,
         PropertyClaim,

@@ -60,10 +60,12 @@ class Clause:
         self.silent = second.silent if second else ()
         self.in_total = second.in_total if second else False
         self.alarms = [action.name for action in rule.actions if action.kind is ActionKind.RAISE]
-        are_texts = all(type(it) is str for it in (*self.silent, *self.alarms, *self.node.paths))
+        are_texts = all(
+            type(name) is str for name in (*self.silent, *self.alarms, *self.node.paths)
+        )
         if not (are_texts and type(self.duration_us) is int and type(self.in_total) is bool):
             raise LedgerError(Code.PROOF_STATE, "the record of its rule is malformed")
-        paths = sorted({it.removeprefix("before/") for it in (*self.node.paths, *self.silent)})
+        paths = sorted({path.removeprefix("before/") for path in (*self.node.paths, *self.silent)})
         self.series = [path.removeprefix(SERIES) for path in paths if path.startswith(SERIES)]
         self.properties = [path for path in self.node.paths if not path.startswith(SERIES)]
 
@@ -71,7 +73,7 @@ class Clause:
     def is_simple(self) -> bool:
         """Whether verifiers evaluate it, if they have its properties."""
         nodes = [*_walk(self.node)]
-        is_own = all(it.startswith(("reported/", "desired/")) for it in self.properties)
+        is_own = all(path.startswith(("reported/", "desired/")) for path in self.properties)
         fits = len(self.series) == 1 and not self.silent and len(nodes) <= NODES_MAX
         return is_own and fits and all(map(_is_simple, nodes))
 

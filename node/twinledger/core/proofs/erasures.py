@@ -95,11 +95,13 @@ def decode_erasure(raw: bytes) -> tuple[list[bytes], Signed]:
     if not (
         _types(items) == [list, list]
         and _types(items[0]) in ([bytes] * 2, [bytes] * 3)
-        and all(_types(each) == [str, str, bytes, bytes] for each in items[1])
+        and all(_types(item) == [str, str, bytes, bytes] for item in items[1])
     ):
         raise LedgerError(Code.PROOF_MALFORMED, "an erasure has 2 or 3 proofs, and statements")
-    return items[0], {
-        (it[0], it[1]): HolderStatement(body=it[2], signature=it[3]) for it in items[1]
+    proofs, statements = items
+    return proofs, {
+        (member, collection_or_path): HolderStatement(body=body, signature=signature)
+        for member, collection_or_path, body, signature in statements
     }
 
 
@@ -123,7 +125,9 @@ def verify_erasure(raw: bytes, chain_id: bytes | None, trusted: TrustState | Non
         raise LedgerError(Code.PROOF_INVALID, "its head is older than its records")
     twin = claim.twins[0]
     members = head.trusted.consortium.members
-    time_us = max(head.claim.header.time_us, min(it for _, it in head.signers) * 1_000_000)
+    time_us = max(
+        head.claim.header.time_us, min(signed_s for _, signed_s in head.signers) * 1_000_000
+    )
     duties = list(_duties(twin, [member.name for member in members], time_us))
     keys = _former_keys(left)
     keys.update(
@@ -133,19 +137,24 @@ def verify_erasure(raw: bytes, chain_id: bytes | None, trusted: TrustState | Non
         }
     )
     statements = {
-        each: _confirmation(each, signed, keys.get(each.member, []), records.chain_id, twin.id)
-        for each in duties
-        if each.is_due
+        duty: _confirmation(duty, signed, keys.get(duty.member, []), records.chain_id, twin.id)
+        for duty in duties
+        if duty.is_due
     }
     if not statements:
         raise LedgerError(Code.ERASURE_UNCONFIRMED, "nobody was asked to destroy anything of it")
-    if owing := sorted({duty.member for duty, it in statements.items() if it is None}):
+    if owing := sorted(
+        {duty.member for duty, statement in statements.items() if statement is None}
+    ):
         raise LedgerError(Code.ERASURE_UNCONFIRMED, f"it lacks the word of {', '.join(owing)}")
-    confirmed = {duty: it for duty, it in statements.items() if it is not None}
-    facts = [duty._asdict() | {"signed_at_us": it.time_us} for duty, it in confirmed.items()]
+    confirmed = {duty: statement for duty, statement in statements.items() if statement is not None}
+    facts = [
+        duty._asdict() | {"signed_at_us": statement.time_us}
+        for duty, statement in confirmed.items()
+    ]
     done = [
-        duty._asdict() | {"time_us": it.time_us, "mirrors": getattr(it, "mirrors", 0)}
-        for duty, it in confirmed.items()
+        duty._asdict() | {"time_us": statement.time_us, "mirrors": getattr(statement, "mirrors", 0)}
+        for duty, statement in confirmed.items()
     ]
     shape = {"header": records.claim.header, "id": twin.id, "duties": duties, "confirmed": done}
     checked = CheckedClaim(

@@ -54,12 +54,12 @@ def verify_trace(raw: bytes, chain_id: bytes | None, trusted: TrustState | None 
     Raises:
         LedgerError: as `verify`, `decode_trace` and `check_trace`.
     """
-    return check_trace([verify(each, chain_id, trusted) for each in decode_trace(raw)])
+    return check_trace([verify(proof, chain_id, trusted) for proof in decode_trace(raw)])
 
 
 def targets(proven: Proven) -> list[str]:
     """Returns the ids that the relationships of a proven whole twin lead to."""
-    return [each["target"] for each in proven.claim.facts["twin"]["relationships"]]
+    return [relationship["target"] for relationship in proven.claim.facts["twin"]["relationships"]]
 
 
 def check_trace(proofs: Sequence[Proven]) -> Proven:
@@ -95,4 +95,4 @@ def _walk(proofs: dict[str, Proven]) -> list[dict[str, Any]]:
             if target not in depths:
                 depths[target] = depths[source] + 1
                 queue.append(target)
-    return [{**proofs[each].claim.facts["twin"], "depth": depths[each]} for each in queue]
+    return [{**proofs[twin_id].claim.facts["twin"], "depth": depths[twin_id]} for twin_id in queue]

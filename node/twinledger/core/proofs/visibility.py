@@ -160,7 +160,9 @@ class ProofVisibility:
         """Returns whether the caller may see each transaction, by index, and each effect, by id."""
         judged: dict[int | bytes, bool] = {}
         transactions, receipts, updates = self.block_at(height)
-        by_index = {it: [*own] for it, own in groupby(updates, attrgetter("origin.cursor.index"))}
+        by_index = {
+            index: [*own] for index, own in groupby(updates, attrgetter("origin.cursor.index"))
+        }
         for index, (raw, stored) in enumerate(zip(transactions, receipts, strict=True)):
             receipt = Receipt.decode(stored)
             if not receipt.committed:

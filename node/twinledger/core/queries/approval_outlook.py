@@ -46,5 +46,9 @@ def changed_bindings(
     old = bindings(state, twin).versions
     after = bindings(state, twin, moves)
     new = [version for version in after.versions if version.partition("@")[0] not in freed]
-    new += [each for each in after.accepted if each.partition("@")[0] in freed]
+    new += [
+        accepted_name
+        for accepted_name in after.accepted
+        if accepted_name.partition("@")[0] in freed
+    ]
     return [rule for rule in old if rule not in new], [rule for rule in new if rule not in old]

@@ -259,7 +259,10 @@ def _ending_demands(
     yield _voter_of(twin.owner)
     followed = bindings(visibility.state, twin).followed
     rule = operation.end_rule.rule
-    yield from _consents(visibility.state, [it for it in followed if it.startswith(f"{rule}@")])
+    yield from _consents(
+        visibility.state,
+        [followed_name for followed_name in followed if followed_name.startswith(f"{rule}@")],
+    )
 
 
 _WITHOUT_POLICY: Final = {
@@ -370,7 +373,7 @@ def _series_demands(
         yield from access.sign_offs(Permission.WRITE, *paths)
     readings = {} if kind == "erase_series" else contracts.rules_reading(state, twin)
     for name in filter(readings.__contains__, message.series):
-        parties = sorted({party for each in readings[name].values() for party in each})
+        parties = sorted({party for parties in readings[name].values() for party in parties})
         for member in _agreeing(state, twin, name, parties, message):
             if not is_removed(state, MemberName(member)):
                 yield _voter_of(member)
@@ -410,7 +413,9 @@ def _rights(kind: str, message: Any) -> list[tuple[Permission, str]]:
     match kind:
         case "create_twin" | "update_twin" | "migrate_twin":
             rights = [(Permission.WRITE, path_of(change)) for change in message.changes]
-            return rights + [(Permission.ADMINISTER, "")] * (kind == "migrate_twin")
+            if kind == "migrate_twin":
+                rights = [*rights, (Permission.ADMINISTER, "")]
+            return rights
         case "record" | "bind_series" | "unshare_series" | "erase_series":
             batches = getattr(message, "batches", ())  # the others have `_series_demands`
             return [(Permission.WRITE, series_leaf_key(batch.series)) for batch in batches]

@@ -35,8 +35,14 @@ def moves_in(operations: Iterable[Operation]) -> list[Move]:
         twin_id = over.twin_id or sale.twin_id
         receiver = over.receiver or sale.new_owner
         if twin_id:
-            link = over.container, RelationshipName(over.relationship)
-            move = Move(TwinId(twin_id), receiver, not over.twin_id, *link, sale.keeps_custody)
+            move = Move(
+                TwinId(twin_id),
+                receiver,
+                not over.twin_id,
+                over.container,
+                RelationshipName(over.relationship),
+                sale.keeps_custody,
+            )
             moves.setdefault((twin_id, receiver), move)
     return [*moves.values()]
 

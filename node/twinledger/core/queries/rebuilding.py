@@ -343,6 +343,6 @@ def _merge(entries: dict[bytes, Any], changes: Mapping[bytes, Any]) -> None:
 
 def _rebuilt(record: TwinRecord, records: Mapping[bytes, bytes]) -> Rebuilt:
     def scan(prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
-        return (pair for pair in records.items() if pair[0].startswith(prefix))
+        return ((key, raw) for key, raw in records.items() if key.startswith(prefix))
 
     return Rebuilt(record, sorted(twin_leaves(scan, record.twin_id).values()))

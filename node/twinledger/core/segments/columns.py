@@ -25,7 +25,7 @@ _INT_BYTES: Final = 8
 _EXACT_MAX: Final = 2.0**53
 _SHORT_INT: Final = 2**61
 """Compiled, a comparison with this is one instruction, and one with INT_MAX makes an object."""
-_SCALES: Final[list[float]] = [float(10**each) for each in range(DECIMALS_MAX + 1)]
+_SCALES: Final[list[float]] = [float(10**exponent) for exponent in range(DECIMALS_MAX + 1)]
 _HALF: Final = 0.5
 
 
@@ -131,14 +131,14 @@ def to_numbers(values: list[Any]) -> tuple[int, list[int]]:
 def _scaled(doubles: list[float], scale: float) -> list[int]:
     """Returns the ints that give exactly these doubles when divided by a scale; else none."""
     numbers = []
-    for each in doubles:
-        scaled = each * scale
+    for double in doubles:
+        scaled = double * scale
         if not -_EXACT_MAX < scaled < _EXACT_MAX:
             return []
         number = math.floor(scaled + _HALF)  # compiled, `round` is several times slower
         if not -_HALF < number - scaled < _HALF:
             number = round(scaled)
-        if number / scale != each or (not number and math.copysign(1.0, each) < 0):
+        if number / scale != double or (not number and math.copysign(1.0, double) < 0):
             return []  # -0.0 has no decimal form
         numbers.append(number)
     offer_interpreter_lock()

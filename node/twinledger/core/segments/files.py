@@ -41,8 +41,22 @@ class FileLimits(NamedTuple):
     page_bytes: int
 
 
-SEGMENT: Final = FileLimits(16 << 20, 4_096, 1 << 20, 64 << 20, 1 << 20, 16 << 20)
-SEAL: Final = FileLimits(16 << 30, 1 << 20, 1 << 36, 1 << 40, 1 << 22, 64 << 20)
+SEGMENT: Final = FileLimits(
+    file_bytes=16 << 20,
+    pages=4_096,
+    samples=1 << 20,
+    expanded_bytes=64 << 20,
+    page_samples=1 << 20,
+    page_bytes=16 << 20,
+)
+SEAL: Final = FileLimits(
+    file_bytes=16 << 30,
+    pages=1 << 20,
+    samples=1 << 36,
+    expanded_bytes=1 << 40,
+    page_samples=1 << 22,
+    page_bytes=64 << 20,
+)
 
 
 class PageRow(NamedTuple):

@@ -170,17 +170,21 @@ class Judge:
         named = twins.binding(slot)
         if named is None:
             return None
-        (twin_id, series, it), height = named, entry.origin.height
-        if it.collection != self._collection or it.begun >= height or 0 < it.closed < height:
+        (twin_id, series, binding), height = named, entry.origin.height
+        if (
+            binding.collection != self._collection
+            or binding.begun >= height
+            or 0 < binding.closed < height
+        ):
             return None
-        terms, guard, times_us = twins.rights(twin_id, it)
-        end_us = it.reach_us + SAMPLE_LEAD_US_MAX if entry.corrects else it.to_us
-        to_us = end_us if 0 < it.ended < height else INT_MAX
-        borders = [it.begun + 1, it.ended + 1, it.closed + 1]
+        terms, guard, times_us = twins.rights(twin_id, binding)
+        end_us = binding.reach_us + SAMPLE_LEAD_US_MAX if entry.corrects else binding.to_us
+        to_us = end_us if 0 < binding.ended < height else INT_MAX
+        borders = [binding.begun + 1, binding.ended + 1, binding.closed + 1]
         heights = _between([*borders, terms.heights.start, terms.heights.stop], height)
         refusal = _refusal(guard, series, entry)
         conform = self._conform(terms, series)
-        return _Permit(heights, times_us, it.from_us, to_us, refusal, conform)
+        return _Permit(heights, times_us, binding.from_us, to_us, refusal, conform)
 
     def _conform(self, terms: TwinTerms, series: str) -> _Conform | None:
         key = terms.twin.model, series

@@ -70,9 +70,9 @@ def first_difference(
             if leaf != Leaf(MISSING_KEY) and not is_erased(slot_of(leaf.key)):
                 yield leaf.key, leaf.blank or leaf.body(b"")
 
-    for pair in zip_longest(comparable(sealed), comparable(own)):
-        if pair[0] != pair[1]:
-            return min(each[0] for each in pair if each is not None)
+    for sealed_leaf, own_leaf in zip_longest(comparable(sealed), comparable(own)):
+        if sealed_leaf != own_leaf:
+            return min(key for key, _ in filter(None, (sealed_leaf, own_leaf)))
     return None
 
 
@@ -127,7 +127,7 @@ def corrected(leaves: Iterable[Leaf]) -> CorrectedHour:
         else:
             hour.values[position] = change.new
             heapq.heappush(heaps[change.time_us, sample_bytes(0, change.new)], position)
-    kept = [each for each in range(len(hour.values)) if each not in withdrawn]
-    times_us = [hour.times_us[it] for it in kept]
-    values = [hour.values[it] for it in kept]
+    kept = [position for position in range(len(hour.values)) if position not in withdrawn]
+    times_us = [hour.times_us[position] for position in kept]
+    values = [hour.values[position] for position in kept]
     return hour._replace(times_us=times_us, values=values, positions=kept)

@@ -40,7 +40,9 @@ class Page:
         """Takes the salts as they are packed, or draws new ones. Raises a LedgerError."""
         self.leaves = leaves
         self._packed_salts = salts or b"\x00" + secrets.token_bytes(_SEED_BYTES)
-        each_salt = iter(_unpack_salts(self._packed_salts, sum([not it.blank for it in leaves])))
+        each_salt = iter(
+            _unpack_salts(self._packed_salts, sum([not leaf.blank for leaf in leaves]))
+        )
         self._salts = [b"" if leaf.blank else next(each_salt) for leaf in leaves]
         self._nodes = list(map(Leaf.node, leaves, self._salts, strict=False))
         self._tree = tree.Tree(self._nodes)
@@ -51,7 +53,7 @@ class Page:
 
         The seed is left out, or a holder could find a blank's few samples by trying them all.
         """
-        if not any(slot_of(each.key) in slots and not each.blank for each in self.leaves):
+        if not any(slot_of(leaf.key) in slots and not leaf.blank for leaf in self.leaves):
             return self
         leaves = [
             Leaf(leaf.key, blank=node[-_HASH_BYTES:]) if slot_of(leaf.key) in slots else leaf
@@ -94,13 +96,13 @@ class Page:
                 rest.append(leaf.notes)
         return encode(
             [
-                pack_column([each.key for each in leaves]),
+                pack_column([leaf.key for leaf in leaves]),
                 bytes(kinds),
-                pack_column([len(each.values) for each in leaves]),
+                pack_column([len(leaf.values) for leaf in leaves]),
                 self._packed_salts,
-                pack_column(concatenated([each.times_us for each in leaves])),
+                pack_column(concatenated([leaf.times_us for leaf in leaves])),
                 pack_column(numbers),
-                pack_column(concatenated([each.segments for each in leaves])),
+                pack_column(concatenated([leaf.segments for leaf in leaves])),
                 encode(rest),
             ]
         )

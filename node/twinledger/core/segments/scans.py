@@ -24,10 +24,10 @@ def surely_ascends(numbers: object) -> bool:
     if not _IS_COMPILED or type(numbers) is not list or not numbers:
         return False
     previous = -1
-    for each in numbers:
-        if type(each) is not int:
+    for candidate in numbers:
+        if type(candidate) is not int:
             return False
-        number: int = each
+        number: int = candidate
         if number <= previous:
             return False
         previous = number
@@ -98,10 +98,10 @@ def min_max_sum(numbers: Any) -> list[Any]:
     low = doubles[0]
     high = doubles[0]
     total = 0.0
-    for each in doubles:
-        if each < low:
-            low = each
-        elif each > high:
-            high = each
-        total += each
+    for double in doubles:
+        if double < low:
+            low = double
+        elif double > high:
+            high = double
+        total += double
     return [low, high, total]

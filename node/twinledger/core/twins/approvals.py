@@ -144,8 +144,15 @@ class ApprovalRecord:
     def hash(self) -> bytes:
         """The hash that an approver's transaction names."""
         parties = [seat.party for seat in self.seats]
-        terms = (self.reason, self.lifetime_us, parties, self.required)
-        return approval_hash(self.asked.identity, *terms, self.operations, self.salt)
+        return approval_hash(
+            self.asked.identity,
+            self.reason,
+            self.lifetime_us,
+            parties,
+            self.required,
+            self.operations,
+            self.salt,
+        )
 
     def status_at(self, time_us: int) -> ApprovalStatus:
         """Returns its status at a block time."""
@@ -209,12 +216,12 @@ class ApprovalRecord:
         try:
             fields["asked"] = _read_answer(fields["asked"])
             fields["closed"] = _read_optional_answer(fields["closed"])
-            fields["seats"] = [_read_seat(each) for each in fields["seats"]]
+            fields["seats"] = [_read_seat(seat) for seat in fields["seats"]]
             fields["status"] = ApprovalStatus(fields["status"])
         except ValueError:
             raise _damaged() from None
         for name, kind in (("operations", bytes), ("twins", str)):
-            if any(type(each) is not kind for each in fields[name]):
+            if any(type(item) is not kind for item in fields[name]):
                 raise _damaged()
         for name in ("operations", "seats", "twins"):
             fields[name] = tuple(fields[name])

@@ -187,7 +187,7 @@ def drop_commands(state: StateDraft, twin_id: TwinId, context: Context) -> None:
     """Deletes all requests of a twin, and their list."""
     if listed := load_list(state, twin_id):
         state.delete(REQUEST_LISTS + twin_id.encode())
-        for each in listed:
-            key = command_key(twin_id, each.name, each.number)
+        for listed_command in listed:
+            key = command_key(twin_id, listed_command.name, listed_command.number)
             charge_for_replacing(context, state.get(key) or b"")
             state.delete(key)

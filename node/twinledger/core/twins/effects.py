@@ -118,21 +118,21 @@ def _to_canonical(content: Any) -> CanonicalValue:
     if isinstance(content, value_pb2.Value):
         return encode(from_wire(content, _ANY_DEPTH))  # as bytes, so that it may be of any depth
     if isinstance(content, Message):
-        return {field.name: _to_canonical(each) for field, each in content.ListFields()}
+        return {field.name: _to_canonical(value) for field, value in content.ListFields()}
     if isinstance(content, int | str):
         return content
-    return [_to_canonical(each) for each in content]
+    return [_to_canonical(item) for item in content]
 
 
 def _to_arguments(descriptor: Any, content: Any) -> dict[str, Any]:
     """Returns the arguments that build a message from its map."""
     arguments = {}
-    for name, each in content.items():
+    for name, value in content.items():
         field = descriptor.fields_by_name[name]
         if not is_repeated(field):
-            arguments[name] = _to_argument(field, each)
-        elif isinstance(each, list):
-            arguments[name] = [_to_argument(field, item) for item in each]
+            arguments[name] = _to_argument(field, value)
+        elif isinstance(value, list):
+            arguments[name] = [_to_argument(field, item) for item in value]
         else:
             raise TypeError
     return arguments

@@ -48,7 +48,7 @@ def fleet_name(model: str) -> str:
 def decode_fleet(raw: bytes) -> Mapping[str, Policy]:
     """Returns the rules in a member's record by model, or raises DATA_DAMAGED."""
     record = decode_leaf(raw)
-    if not isinstance(record, dict) or not all(type(each) is str for each in record.values()):
+    if not isinstance(record, dict) or not all(type(value) is str for value in record.values()):
         raise LedgerError(Code.DATA_DAMAGED, "the record of a member's fleet rules")
     return {model: Policy.of_rule_lines(str(lines)) for model, lines in record.items()}
 

@@ -186,7 +186,11 @@ class Policy:
         if not prefixes:
             return None
         shared = [(key, stored) for key, items in self._fleet.items() for _, stored in items]
-        revocations = [it for it in (*self._rules.items(), *shared) if it[0].endswith(_REVOKE)]
+        revocations = [
+            (key, stored)
+            for key, stored in (*self._rules.items(), *shared)
+            if key.endswith(_REVOKE)
+        ]
         for key, stored in (*revocations, *self._sign_offs.items()):
             if key.startswith(prefixes) and _in_force(stored, time_us):
                 return next(filter(key.startswith, prefixes))[:-1]
@@ -268,7 +272,7 @@ def _rule_key(path: str, subject: Subject, effect: Effect) -> str:
 
 
 def _without(items: dict[str, str], key: str) -> dict[str, str]:
-    return {each: item for each, item in items.items() if each != key}
+    return {item_key: item for item_key, item in items.items() if item_key != key}
 
 
 def _applies(stored: str, permission: int, time_us: int) -> bool:

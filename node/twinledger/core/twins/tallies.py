@@ -162,7 +162,7 @@ def meets_property(state: CountedState, twin_id: TwinId, path: str) -> bool:
     """Returns whether a public property lies at, above or below a path with its top."""
     key = f"property/{twin_id}/{path}".encode()
     return state.tally(key) > 0 or any(
-        state.get(each) is not None for each in (key, *_folders(key))
+        state.get(state_key) is not None for state_key in (key, *_folders(key))
     )
 
 

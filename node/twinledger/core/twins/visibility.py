@@ -152,7 +152,7 @@ class Visibility[State_co: StateView]:
         new = {
             message.create_twin.twin_id for message in messages if message.HasField("create_twin")
         }
-        own = {each for each in new if find_twin(self.state, TwinId(each)) is None}
+        own = {twin_id for twin_id in new if find_twin(self.state, TwinId(twin_id)) is None}
         if approval.member != self.reader.member or self.reader.role not in KEEPERS:
             own.clear()
         return all(self._reads_operation(message, own) for message in messages)

@@ -58,7 +58,7 @@ class BanList:
 
     def bar(self, address: Address, now_s: float) -> None:
         """Bars an address, for longer than the last time."""
-        self._bars = {each: self._bars[each] for each in self.lately(now_s)}
+        self._bars = {key: self._bars[key] for key in self.lately(now_s)}
         bar = self._bars.pop(address, None)
         if bar is None:
             bar = _Ban(now_s + FIRST_S, FIRST_S)
@@ -78,7 +78,7 @@ class BanList:
 
     def lately(self, now_s: float) -> list[Address]:
         """Returns the addresses that are barred now, or whose next bar would be longer."""
-        return [each for each, bar in self._bars.items() if now_s < bar.until_s + LAST_S]
+        return [key for key, bar in self._bars.items() if now_s < bar.until_s + LAST_S]
 
 
 def keep_out(listening: socket.socket, networks: Iterable[bytes]) -> None:
@@ -88,7 +88,7 @@ def keep_out(listening: socket.socket, networks: Iterable[bytes]) -> None:
         OSError: the kernel cannot do this.
     """
     program = _program(networks)
-    written = b"".join(struct.pack("=HBBI", *each) for each in program)
+    written = b"".join(struct.pack("=HBBI", *instruction) for instruction in program)
     buffer = ctypes.create_string_buffer(written, len(written))
     # struct sock_fprog: how many instructions, and where they are.
     value = struct.pack("HP", len(program), ctypes.addressof(buffer))
@@ -100,7 +100,7 @@ def _program(networks: Iterable[bytes]) -> list[Instruction]:
     ipv4 = list[Instruction]()
     ipv6 = list[Instruction]()
     for network in networks:
-        first, *rest = (each for (each,) in struct.iter_unpack("!I", network))
+        first, *rest = (word for (word,) in struct.iter_unpack("!I", network))
         if not rest:
             ipv4 += [(_IF_EQUAL, 0, 1, first), _DROP]
         else:

@@ -35,6 +35,7 @@ from collections.abc import Set as AbstractSet
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, field
+from operator import itemgetter
 from typing import Final, Self, TypeAlias
 from urllib.parse import unquote
 
@@ -125,14 +126,14 @@ class Port:
             resolved = socket.getaddrinfo(host, number, type=socket.SOCK_STREAM)
         except (OSError, UnicodeError) as error:
             raise LedgerError(Code.CONFIG_INVALID, f"{address}: {error}") from error
-        hosts = frozenset(_host(str(each[4][0])) for each in resolved)
+        hosts = frozenset(_host(str(socket_address[0])) for *_, socket_address in resolved)
         of_address = max(1, most * address_percent // 100)
         return cls(name, hosts, number, most, of_address, for_nodes)
 
     @property
     def addresses(self) -> list[str]:
         """Its hosts with its number."""
-        hosts = sorted(f"[{each}]" if ":" in str(each) else str(each) for each in self.hosts)
+        hosts = sorted(f"[{host}]" if ":" in str(host) else str(host) for host in self.hosts)
         return [f"{host}:{self.number}" for host in hosts]
 
     @property
@@ -152,7 +153,7 @@ class Port:
 
     def takes(self, host: Host, number: int) -> bool:
         """Returns whether a connection with this local host and port belongs to this port."""
-        everywhere = any(each.is_unspecified for each in self.hosts)
+        everywhere = any(host.is_unspecified for host in self.hosts)
         return number == self.number and (everywhere or host in self.hosts)
 
 
@@ -229,7 +230,7 @@ def surplus(
     unauthenticated = [connection for connection in connections if connection.peer not in known]
     trusted = [connection for connection in connections if connection.peer in known]
     room = max(port.calm - len(trusted), port.for_unauthenticated)
-    oldest_last = sorted(_numbered(reversed(unauthenticated)), key=lambda each: each[0])
+    oldest_last = sorted(_numbered(reversed(unauthenticated)), key=itemgetter(0))
     ended = [connection for _, connection in oldest_last[room:]]
     beyond = [connection for number, connection in _numbered(trusted) if number >= port.of_address]
     over = min(len(beyond), max(0, len(trusted) - port.calm))
@@ -263,14 +264,18 @@ class Floods:
         sums: Counter[Address] = Counter(
             {address: left for address, sum_ in self._sums.items() if (left := sum_ - drained) > 0}
         )
-        grown = {each: count - self._of.get(each, 0) for each, count in extra.items()}
+        grown = {
+            connection: count - self._of.get(connection, 0) for connection, count in extra.items()
+        }
         for connection, more in grown.items():
             sums[connection.address] += more
         self._of = extra
         self._sums = sums
         self._counted_s = now_s
         return {
-            each for each, more in grown.items() if more > 0 and sums[each.address] > EXTRA_BYTES
+            connection
+            for connection, more in grown.items()
+            if more > 0 and sums[connection.address] > EXTRA_BYTES
         }
 
 
@@ -301,7 +306,8 @@ class OpenConnections:
         if (
             files != self._files
             or self._unlisted >= GLANCES_MAX
-            or not expected <= {each.peer for each in known.values() if each is not None}
+            or not expected
+            <= {connection.peer for connection in known.values() if connection is not None}
             or not all(map(_is_open, known))
         ):
             now = dict.fromkeys(_open_sockets())
@@ -311,7 +317,7 @@ class OpenConnections:
             self._files = files
             self._unlisted = 0
         self.took_s = time.thread_time() - began_s
-        return [each for each in self._connections.values() if each is not None]
+        return [connection for connection in self._connections.values() if connection is not None]
 
     def beside_calls(
         self, connections: Iterable[Connection], of_calls: Mapping[str, int]
@@ -405,8 +411,8 @@ def _is_open(known: tuple[int, int]) -> bool:
 
 def _open_sockets() -> Iterable[tuple[int, int]]:
     with os.scandir(FILES) as files:
-        for each in files:
-            file = int(each.name)
+        for entry in files:
+            file = int(entry.name)
             try:
                 status = os.fstat(file)
             except OSError:  # closed since it was listed
@@ -554,14 +560,18 @@ class ConnectionWatch:
     def _bar(self, flooding: Collection[Connection], certificates: Mapping[str, bytes]) -> None:
         """Bars the addresses of flooders, and names the flooders where possible."""
         now_s = time.monotonic()
-        for each in flooding:
-            self._ban_list.bar(each.address, now_s)
-            certificate = certificates.get(each.peer)
+        for flooder in flooding:
+            self._ban_list.bar(flooder.address, now_s)
+            certificate = certificates.get(flooder.peer)
             if certificate is not None:
-                self._flooders[each.address] = f"{self.note_flood(certificate)} from {each.host}"
+                self._flooders[flooder.address] = (
+                    f"{self.note_flood(certificate)} from {flooder.host}"
+                )
             else:
-                self._flooders.setdefault(each.address, each.host)
-        self._flooders = {each: self._flooders[each] for each in self._ban_list.lately(now_s)}
+                self._flooders.setdefault(flooder.address, flooder.host)
+        self._flooders = {
+            address: self._flooders[address] for address in self._ban_list.lately(now_s)
+        }
         self._report("a port is flooded: disconnected the flooder", list(flooding))
 
     def _left_of_barred(self, connections: Iterable[Connection]) -> set[Connection]:
@@ -614,10 +624,10 @@ class ConnectionWatch:
         self._ended[reason] += len(ended)
         now_s = time.monotonic()
         if now_s >= self._report_at_s.get(reason, now_s):
-            one = ended[0]
-            fields = {"port": one.port, "ended": self._ended.pop(reason), "one": one.peer}
-            if one.address in self._flooders:
-                fields["by"] = self._flooders[one.address]
+            first = ended[0]
+            fields = {"port": first.port, "ended": self._ended.pop(reason), "one": first.peer}
+            if first.address in self._flooders:
+                fields["by"] = self._flooders[first.address]
             logger.warning(reason, extra=fields)
             self._report_at_s[reason] = now_s + _REPORT_EVERY_S
 

@@ -55,7 +55,9 @@ class GrowthWatch:
     def message(self, *, with_writers: bool) -> pb.Growth:
         """Returns the part of the node's status."""
         now = self._log.growth()
-        writers = [pb.WriterShare(identity=name, share=it) for name, it in now.writers.items()]
+        writers = [
+            pb.WriterShare(identity=name, share=share) for name, share in now.writers.items()
+        ]
         return pb.Growth(
             stored_bytes=now.stored_bytes,
             bytes_per_day=now.bytes_per_day,

@@ -85,8 +85,9 @@ class OrderAlarm:
 
     It may be in a block up to those heights that is not executed yet.
     """
-    _executed: tuple[int, float] = (0, float("-inf"))
-    """The executed height, and since when."""
+    _executed: int = 0
+    _executed_at_s: float = float("-inf")
+    """When the executed height `_executed` last changed."""
 
     def look(
         self,
@@ -106,8 +107,9 @@ class OrderAlarm:
         `agreed` is the height that other members have executed. It excuses the leader only while
         this node advances, and not for long, or a leader could hide behind a trickle of blocks.
         """
-        if executed != self._executed[0]:
-            self._executed = executed, now_s
+        if executed != self._executed:
+            self._executed = executed
+            self._executed_at_s = now_s
         if leadership != self._leaderships[-1][0]:
             self._leaderships.append((leadership, now_s))
             self.standing = None
@@ -119,9 +121,10 @@ class OrderAlarm:
             return False
         if self._late is None or self._late[0] != oldest.id:
             self._late = oldest.id, committed, agreed
-        is_advancing = now_s - self._executed[1] < self.within_s
+        _, committed_then, agreed_then = self._late
+        is_advancing = now_s - self._executed_at_s < self.within_s
         is_excused = is_advancing and waited_s < _LACKING_FACTOR * within_s
-        if executed < self._late[1] or (is_excused and executed < self._late[2]):
+        if executed < committed_then or (is_excused and executed < agreed_then):
             self.standing, self.shared = None, ""
             return False
         wait = waits.get(leadership[1], Wait()) if leadership else Wait()

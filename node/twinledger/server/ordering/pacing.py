@@ -51,8 +51,9 @@ class Burst:
             self._wait(0)
 
     def _wait(self, waits: int) -> None:
-        before = self._arrivals, self._is_executing()
-        asyncio.get_running_loop().call_later(QUIET_S, self._check_quiet, *before, waits)
+        asyncio.get_running_loop().call_later(
+            QUIET_S, self._check_quiet, self._arrivals, self._is_executing(), waits
+        )
 
     def _check_quiet(self, arrivals_before: int, was_executing: bool, waits: int) -> None:
         continues = self._arrivals > arrivals_before or was_executing or self._is_executing()

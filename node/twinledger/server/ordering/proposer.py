@@ -198,5 +198,6 @@ class Proposer:
         limits = self.limits()
         work = min(limits.max_block_work, self.pace.work)
         maxima = limits.max_block_transactions, limits.max_block_bytes, work
-        heights = self.notifier.height, self.replica.core.last_index
-        return self.screening.deferring.take(maxima, *heights)
+        return self.screening.deferring.take(
+            maxima, self.notifier.height, self.replica.core.last_index
+        )

@@ -16,7 +16,7 @@ from collections import deque
 from collections.abc import Callable, Collection, Sequence
 from concurrent.futures import Executor
 from dataclasses import dataclass, field, replace
-from typing import Final
+from typing import Final, NamedTuple
 
 from twinledger.consensus import (
     Append,
@@ -75,6 +75,11 @@ class ReplicaCallbacks:
     """Returns the size up to which other nodes have executed the ledger."""
 
 
+class _Mark(NamedTuple):
+    first_index: int
+    arrived_us: int
+
+
 @dataclass(slots=True)
 class Arrivals:
     """The times at which entries reached the log, against which a leader's block times are checked.
@@ -83,20 +88,22 @@ class Arrivals:
     of a first index and its arrival time by this node's clock, about one per second.
     """
 
-    _marks: deque[tuple[int, int]] = field(default_factory=deque)
+    _marks: deque[_Mark] = field(default_factory=deque)
 
     def note(self, first: int, now_us: int) -> None:
         """Records that the entries from index `first` on arrived now, replacing older marks."""
-        while self._marks and self._marks[-1][0] >= first:
+        while self._marks and self._marks[-1].first_index >= first:
             self._marks.pop()
-        if not self._marks or abs(now_us - self._marks[-1][1]) >= _GRAIN_US:
-            self._marks.append((first, now_us))
+        if not self._marks or abs(now_us - self._marks[-1].arrived_us) >= _GRAIN_US:
+            self._marks.append(_Mark(first, now_us))
 
     def take(self, index: int) -> int | None:
         """Returns an entry's arrival time, if known, and drops the marks before it."""
-        while len(self._marks) > 1 and self._marks[1][0] <= index:
+        while len(self._marks) > 1 and self._marks[1].first_index <= index:
             self._marks.popleft()
-        return self._marks[0][1] if self._marks and self._marks[0][0] <= index else None
+        if self._marks and self._marks[0].first_index <= index:
+            return self._marks[0].arrived_us
+        return None
 
 
 @dataclass(slots=True, kw_only=True)

@@ -41,7 +41,9 @@ class FormerAddresses:
         self._addresses: dict[NodeId, str] = {}
         with suppress(OSError, ValueError, TypeError, AttributeError):
             stored = json.loads(path.read_bytes()) if path else {}
-            self._addresses = {NodeId(n): each for n, each in stored.items() if is_address(each)}
+            self._addresses = {
+                NodeId(n): address for n, address in stored.items() if is_address(address)
+            }
 
     def of(self, node_id: NodeId) -> str | None:
         """Returns a peer's former address; None if only the recorded one counts."""

@@ -115,8 +115,14 @@ class Staging:
             raise LedgerError(Code.ACCESS_DENIED, "a seal is staged at its owner's node")
         if not 0 < staged.size <= (SEAL if is_seal else SEGMENT).file_bytes:
             raise LedgerError(Code.BAD_SEGMENT, "its file is empty or too long")
-        it = staged.seal if is_seal else staged.segment
-        file = FileId(DayId(it.collection, it.day), author.identity, it.root, it.file, is_seal)
+        message = staged.seal if is_seal else staged.segment
+        file = FileId(
+            DayId(message.collection, message.day),
+            author.identity,
+            message.root,
+            message.file,
+            is_seal,
+        )
         held.require(state, file.day, holder)
         as_of, expires_at_us = staged.segment.as_of, staged.expires_at_us
         label = CopyLabel(file, payer, as_of, expires_at_us, height, size=staged.size)

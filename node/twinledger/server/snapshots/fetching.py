@@ -254,6 +254,6 @@ class _PartReader:
 
 def _runs(numbers: Iterable[int]) -> Iterator[range]:
     """Yields the ranges of consecutive numbers in an ascending sequence."""
-    for _, run in groupby(enumerate(numbers), key=lambda each: each[1] - each[0]):
+    for _, run in groupby(enumerate(numbers), key=lambda numbered: numbered[1] - numbered[0]):
         consecutive = [number for _, number in run]
         yield range(consecutive[0], consecutive[-1] + 1)

@@ -71,7 +71,7 @@ def _names(consortium: Consortium) -> list[str]:
 def read_numbers(raw: bytes | None) -> dict[str, int]:
     """Decodes either kind of record, or raises DATA_DAMAGED."""
     value = {} if raw is None else decode_leaf(raw)
-    if not isinstance(value, dict) or not all(type(each) is int for each in value.values()):
+    if not isinstance(value, dict) or not all(type(number) is int for number in value.values()):
         raise LedgerError(Code.DATA_DAMAGED, "a record of allowances is not well-formed")
     return cast("dict[str, int]", value)
 

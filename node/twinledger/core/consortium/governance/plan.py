@@ -177,9 +177,9 @@ def plan(before: Consortium, protocol: Protocol, change: Change, height: int) ->
     return Plan(agreed_terms_hash(before, protocol), change, before, after)
 
 
-def _only_in(one: Consortium, other: Consortium) -> Member | None:
+def _only_in(consortium: Consortium, other: Consortium) -> Member | None:
     other_names = {member.name for member in other.members}
-    return next((member for member in one.members if member.name not in other_names), None)
+    return next((member for member in consortium.members if member.name not in other_names), None)
 
 
 def agreed_terms_hash(consortium: Consortium, protocol: Protocol) -> bytes:

@@ -71,7 +71,7 @@ class Claims:
 
     def forget_below(self, size: int) -> None:
         """Removes the claims of all heads smaller than ``size``."""
-        for below in [each for each in self._by_size if each < size]:
+        for below in [earlier_size for earlier_size in self._by_size if earlier_size < size]:
             for root, claims in self._by_size.pop(below).items():
                 for key in claims:
                     del self._by_key[key][below, root]
@@ -86,9 +86,9 @@ class Claims:
 
     def up_to(self, size: int) -> Iterator[tuple[Head, Mapping[bytes, Claim]]]:
         """Yields each head of at most this size, with its claims by public key."""
-        for each in [each for each in self._by_size if each <= size]:
-            for root, claims in self._by_size[each].items():
-                yield (each, root), claims
+        for old_size in [known_size for known_size in self._by_size if known_size <= size]:
+            for root, claims in self._by_size[old_size].items():
+                yield (old_size, root), claims
 
     def by_witness(self) -> Iterator[tuple[bytes, Mapping[Head, Claim]]]:
         """Yields the public key and the claims of every witness that has made a claim."""

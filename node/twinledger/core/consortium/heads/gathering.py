@@ -22,6 +22,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from itertools import chain, pairwise
+from operator import itemgetter
 from typing import Final, TypeAlias
 
 from twinledger.core.consortium.heads.claims import Check, Claims, Head, Purpose, head_of
@@ -245,7 +246,10 @@ class Gathering:
             and len(counted := self._counted(head[0], claims)) >= quorum
             and self._improves(head, counted)
         ]
-        return Check(Purpose.CERTIFY, max(heads, key=lambda each: each[0])[1]) if heads else None
+        if not heads:
+            return None
+        _, head = max(heads, key=itemgetter(0))
+        return Check(Purpose.CERTIFY, head)
 
     def certified(self, claims: tuple[Claim, ...], valid: tuple[bool, ...]) -> Certificate | None:
         """Returns a certificate if enough checked claims are valid, and drops the invalid ones."""
@@ -284,7 +288,8 @@ class Gathering:
         self._set_aside.add((head.size, head.root))
 
     def _agrees(self, head: Head) -> bool:
-        return head[0] <= self._own.size and self._own.head(head[0]).root == head[1]
+        size, root = head
+        return size <= self._own.size and self._own.head(size).root == root
 
     def _certifying(self, size: int) -> WitnessSet:
         """Returns the set that certifies a size: the one in force before its head's last block."""
@@ -292,7 +297,7 @@ class Gathering:
 
     def _eligible_keys(self, size: int) -> Mapping[bytes, tuple[Endorsement, ...]]:
         """Returns the keys that may certify a size, each with the endorsements that lead to it."""
-        changed = max(each for each, _ in self._sets if each < size)
+        changed = max(earlier_size for earlier_size, _ in self._sets if earlier_size < size)
         if changed not in self._eligible:
             keys = eligible_keys(self._certifying(size), self._endorsed)
             # A key that was convicted since counts only if it needs no endorsement.
@@ -334,7 +339,10 @@ class Gathering:
             return False
         keys = self._eligible_keys(head[0])
         # Keys that need endorsements are left out of a certificate that has a quorum without them.
-        return any(each.name not in existing and not keys[each.public_key] for each in counted)
+        return any(
+            counted_claim.name not in existing and not keys[counted_claim.public_key]
+            for counted_claim in counted
+        )
 
     def _is_fresher(self, claim: Claim, existing: Cosignature) -> bool:
         """Returns whether a claim replaces an existing signature of the same witness and head.

@@ -279,7 +279,7 @@ def _read_rules(message: governance_pb2.ChangeRules) -> ChangeRules:
 
 def _values(messages: Iterable[governance_pb2.RuleValue]) -> tuple[tuple[str, int], ...]:
     values = tuple([(message.name, message.value) for message in messages])
-    if any(one >= other for (one, _), (other, _) in pairwise(values)):
+    if any(name >= other for (name, _), (other, _) in pairwise(values)):
         raise _bad_proposal("the names of rules or limits are not strictly ascending")
     return values
 
@@ -296,7 +296,7 @@ def read_grant(message: governance_pb2.GrantNamespaces) -> GrantNamespaces:
         if not is_namespace(namespace):
             form = "the start of a model's id, without a version, such as dtmi:com:example"
             raise _bad_proposal(f"{excerpt(namespace)} is not a namespace: {form}")
-    if any(one >= other for one, other in pairwise(message.namespaces)):
+    if any(namespace >= other for namespace, other in pairwise(message.namespaces)):
         raise _bad_proposal("the namespaces are not strictly ascending")
     member = message.member and names.member(message.member)
     return GrantNamespaces(tuple(message.namespaces), member)

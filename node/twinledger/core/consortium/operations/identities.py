@@ -214,7 +214,7 @@ def _put_admin(
     """Stores an admin's new key in the consortium's leaf, and its endorsement beside it."""
     consortium, member = _member_of(state, record)
     count_own_change(state, member.name, context.time_us)
-    others = tuple(each for each in member.admins if each.name != record.name)
+    others = tuple(other_admin for other_admin in member.admins if other_admin.name != record.name)
     if len(others) >= ADMINS_MAX:
         detail = f"{member.name} would have {len(others) + 1} admins; the limit is {ADMINS_MAX}"
         raise LedgerError(Code.TOO_MANY_ADMINS, detail)

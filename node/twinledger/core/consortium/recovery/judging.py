@@ -147,22 +147,22 @@ def _admin_keys(consortium: Consortium, name: MemberName) -> dict[IdentityName, 
 
 
 def double_signers(
-    one: tuple[RecoveryFile, Consortium], other: tuple[RecoveryFile, Consortium]
+    recovery: tuple[RecoveryFile, Consortium], other: tuple[RecoveryFile, Consortium]
 ) -> tuple[MemberName, ...]:
     """Returns the members that signed two recoveries of the same chain and epoch, sorted.
 
     Args:
-        one: A recovery, with the consortium at its fork.
+        recovery: A recovery, with the consortium at its fork.
         other: Another recovery, with the consortium at its own fork.
 
     Raises:
         LedgerError: RECOVERY_INVALID if they are not two different recoveries of one epoch; the
             errors of ``signers``.
     """
-    first = one[0]
-    second = other[0]
+    first, _ = recovery
+    second, _ = other
     if (first.chain_id, first.epoch) != (second.chain_id, second.epoch):
         raise LedgerError(Code.RECOVERY_INVALID, "they are of two chains or of two epochs")
     if first.id == second.id:
         raise LedgerError(Code.RECOVERY_INVALID, "both say the same: it is one recovery")
-    return tuple(sorted(signers(*one) & signers(*other)))
+    return tuple(sorted(signers(*recovery) & signers(*other)))

@@ -171,7 +171,11 @@ class RuleBook:
             versions = versions + records.load_binding(state, twin.owner, twin_scope(twin.twin_id))
         if accepted.has_followed and (followed := binding.load_followed(state, twin.twin_id)):
             budget.charge(_FOLLOWED_WORK * len(followed))
-            in_force = [each for each in followed if not self._has_ended(state, each)]
+            in_force = [
+                followed_name
+                for followed_name in followed
+                if not self._has_ended(state, followed_name)
+            ]
             return binding.with_followed(versions, in_force)
         return versions
 

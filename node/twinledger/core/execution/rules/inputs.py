@@ -224,7 +224,7 @@ class Inputs:
     ) -> int | None:
         """Returns the time of the cause, from those of these paths that were written since."""
         listed = [self._changed_us(path, before, block_time_us) for path in paths]
-        times_us = [each for each in listed if each is not None]
+        times_us = [time_us for time_us in listed if time_us is not None]
         return time_of_cause(times_us, block_time_us) if times_us else None
 
     def _changed_us(self, path: str, before: Inputs, block_time_us: int) -> int | None:
@@ -316,6 +316,6 @@ class Inputs:
         if not access.decide(self._rule.author, Permission.READ, path).allowed:
             return False
         return not self._relater or any(
-            access.decide(acting_identity(f"{each}/@"), Permission.READ, path).allowed
-            for each in self._relater
+            access.decide(acting_identity(f"{relater}/@"), Permission.READ, path).allowed
+            for relater in self._relater
         )

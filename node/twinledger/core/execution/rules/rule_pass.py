@@ -295,8 +295,9 @@ class RulePass:
             firing.related_id = target
             if state.get(related + target.encode()) is not None:
                 firing.operations = plan_action(action, target, cause, values)
-                aim = action.relationship, TwinId(target)
-                firing.error = self._own.attempt(inputs.require_aim, *aim)
+                firing.error = self._own.attempt(
+                    inputs.require_aim, action.relationship, TwinId(target)
+                )
                 is_refused = not self.done.fire_within(state, firing, share)
                 done += int(not is_refused)
             elif fan_out.finished:

@@ -178,8 +178,8 @@ class Firing:
             self.values = timely_values(action, self.values, age)
         unsent = old_data.unsent(age, definition)
         unset = old_data.unset(age, definition)
-        reasons = [f"the time for the command {each} has passed" for each in unsent]
-        reasons += [f"{each} is not set over newer readings" for each in unset]
+        reasons = [f"the time for the command {unsent_name} has passed" for unsent_name in unsent]
+        reasons += [f"{unset_path} is not set over newer readings" for unset_path in unset]
         if reasons:
             code = Code.DEADLINE_PASSED if unsent else Code.VALUE_IS_LATE
             self.left_out = LedgerError(code, "; ".join(reasons))

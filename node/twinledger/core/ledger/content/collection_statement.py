@@ -81,7 +81,7 @@ class CollectionStatement:
         self = cls(**dict(zip(_FORM.keys, _FORM.split(message.body), strict=True)))
         if (self.chain_id, self.member, self.collection) != (chain_id, member, collection):
             raise LedgerError(Code.MALFORMED, f"the statement of {member} is about something else")
-        numbers = [each for each in astuple(self) if isinstance(each, int)]
+        numbers = [value for value in astuple(self) if isinstance(value, int)]
         if min(numbers) < 0 or self.destroyed > self.height:
             raise LedgerError(Code.MALFORMED, "a field of a holder's statement is out of range")
         for key in witness_keys:

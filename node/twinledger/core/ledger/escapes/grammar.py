@@ -87,7 +87,10 @@ class Grammar:
             raise LedgerError(self._code, f"{excerpt(name)} {flaw}")
         name = unicodedata.normalize("NFC", name)
         digest = hashlib.sha256(name.encode()).hexdigest()[:_DIGEST_DIGITS]
-        kept = (it if unicodedata.category(it)[0] in "LMN" or it in "°%" else " " for it in name)
+        kept = (
+            character if unicodedata.category(character)[0] in "LMN" or character in "°%" else " "
+            for character in name
+        )
         words = "_".join("".join(kept).split())
 
         def cut(length: int) -> str:
@@ -138,9 +141,13 @@ def flaw_of(name: str, *, is_prefix: bool) -> str:
         return "begins or ends with white space"
     if blank := _INVISIBLE.search(name):
         return f"has the invisible character U+{ord(blank[0]):04X}"
-    for each in "" if name.isprintable() else name:
-        if not (each.isprintable() or each in _JOINERS or unicodedata.category(each) == "Zs"):
-            return f"has the unprintable character U+{ord(each):04X}"
+    for character in "" if name.isprintable() else name:
+        if not (
+            character.isprintable()
+            or character in _JOINERS
+            or unicodedata.category(character) == "Zs"
+        ):
+            return f"has the unprintable character U+{ord(character):04X}"
     return ""
 
 

@@ -132,20 +132,20 @@ class Evidence:
 
 
 def find_evidence(
-    reader: HistoryReader, public_key: bytes, one: Claim, other: Claim
+    reader: HistoryReader, public_key: bytes, claim: Claim, other: Claim
 ) -> Evidence | None:
     """Returns the evidence that two valid heads of one origin give against a key, if any.
 
     Args:
         reader: The history tree of the larger head; it is not read if the sizes are equal.
         public_key: The key that signed both heads, or one if its predecessor signed the other.
-        one: A head.
+        claim: A head.
         other: Another, of any size.
 
     Returns:
         The evidence, or None when the heads are consistent, or the tree is not the larger head's.
     """
-    smaller, larger = sorted((one, other), key=_rank)
+    smaller, larger = sorted((claim, other), key=_rank)
     first, second = smaller.signed.checkpoint, larger.signed.checkpoint
     within = second.root
     path = tuple[bytes, ...]()

@@ -62,8 +62,8 @@ def verify_in_group(public_key: bytes, transaction_id: bytes, signature: bytes) 
     _verify_root(public_key, node, signature[len(_SUITE) : _PATH_START])
 
 
-def _parent(one: bytes, other: bytes) -> bytes:
-    return node_hash(one, other) if one < other else node_hash(other, one)
+def _parent(digest: bytes, other: bytes) -> bytes:
+    return node_hash(digest, other) if digest < other else node_hash(other, digest)
 
 
 @lru_cache(maxsize=_ROOTS_KEPT)

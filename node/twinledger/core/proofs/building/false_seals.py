@@ -21,7 +21,9 @@ def false_seal_claim(draft: SeriesDraft, day: int, hidden: Container[int]) -> Fa
     """
     source = draft.source
     slots = draft.record.slots(draft.number)
-    readable = [it for number, it in enumerate(slots) if number not in hidden and source.reads(it)]
+    readable = [
+        slot for number, slot in enumerate(slots) if number not in hidden and source.reads(slot)
+    ]
     if not readable:
         raise LedgerError(Code.SERIES_IS_PRIVATE, draft.record.name)
     for slot in readable:

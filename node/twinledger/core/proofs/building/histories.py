@@ -92,7 +92,11 @@ def transaction_claim(builder: Builder, transaction_id: bytes) -> TransactionCla
 
 def outcome_claim(builder: Builder, height: int, outcome: OutcomeProof) -> TransactionClaim:
     """Returns an outcome in the block at a height as a claim of its own, without effects."""
-    values = {it.name: getattr(outcome, it.name) for it in fields(outcome) if it.name != "effects"}
+    values = {
+        field.name: getattr(outcome, field.name)
+        for field in fields(outcome)
+        if field.name != "effects"
+    }
     return TransactionClaim(builder.block(height), **values)
 
 
@@ -108,7 +112,7 @@ class BlockTrees:
         self._receipts = builder.chain.receipts(height)
         self._height = height
         self._leaves = [receipt_leaf(receipt) for receipt in self._receipts]
-        self._trees = [_Leaves.of(each) for each in (self._transactions, self._leaves)]
+        self._trees = [_Leaves.of(items) for items in (self._transactions, self._leaves)]
 
     def __len__(self) -> int:
         return len(self._transactions)

@@ -260,9 +260,13 @@ class SeriesDraft:
 
     def _with_seals(self, scope: Scope, opened: list[_Opened]) -> Iterator[DayProof]:
         """Yields the proofs of one day. A correction may concern another collection's sample."""
-        groups = {span.slot: span.binding.from_us for it in opened for span in it.scope.spans}
+        groups = {
+            span.slot: span.binding.from_us
+            for opened_series in opened
+            for span in opened_series.scope.spans
+        }
         notes = {} if scope.detail == "samples" else dict(_sealed_notes(opened))
-        keys = [key for it in opened for key in it.corrected]
+        keys = [key for opened_series in opened for key in opened_series.corrected]
         keys += [key for key, count in notes.items() if count and key & PART_MASK < HOURS]
         corrected = {(groups[slot_of(key)], key & PART_MASK) for key in keys}
 

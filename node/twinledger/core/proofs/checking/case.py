@@ -74,7 +74,10 @@ def check_case(claim: CaseClaim, head: Checkpoint) -> CheckedClaim:
     }
     with errors_as(Code.PROOF_STATE):
         _check_form(claim, state_headers)
-    states = [_state(*each, times_us) for each in zip(state_headers, claim.states, strict=True)]
+    states = [
+        _state(header, state, times_us)
+        for header, state in zip(state_headers, claim.states, strict=True)
+    ]
     with errors_as(Code.PROOF_STATE):
         for proof in claim.states[-1].values:
             check_value(state_headers[-1], proof)
@@ -194,10 +197,15 @@ def _custody(claim: CaseClaim) -> list[CustodyEntry]:
 def _clauses(happenings: Sequence[Happening]) -> Iterator[tuple[str, str]]:
     """Yields the words for each added version of a rule that has raised one of the alarms."""
     applied = [happening.applied for happening in happenings]
-    raisers = {who for it in applied if it.operation.HasField("raise_event") for who in it.authors}
-    for each in applied:
-        added = each.operation.add_rule
-        version = f"{each.authors[0].partition('/')[0]}/{added.definition.name}@{added.version}"
+    raisers = {
+        who
+        for update in applied
+        if update.operation.HasField("raise_event")
+        for who in update.authors
+    }
+    for update in applied:
+        added = update.operation.add_rule
+        version = f"{update.authors[0].partition('/')[0]}/{added.definition.name}@{added.version}"
         if added.definition.HasField("when") and version in raisers:
             yield version, say("clause", Clause(read_definition(added.definition)))
 
@@ -218,7 +226,7 @@ class _Meanings:
         """Returns the `label` and the `unit` of a path."""
         if model_id not in self._parts:
             parts = all_parts(model_id, self._models) if self._is_whole(model_id) else []
-            self._parts[model_id] = {each.path: each for each in parts}
+            self._parts[model_id] = {part.path: part for part in parts}
         part, keys = part_at(self._parts[model_id], path)
         if part is None:
             return {"label": "", "unit": ""}
@@ -228,7 +236,9 @@ class _Meanings:
         self, states: Sequence[Facts], happenings: Sequence[Happening], totals: Facts
     ) -> Facts:
         """The same for a series, if its twin has one model from its first sample to its last."""
-        twins = (it for state in states for it in state["twins"] if it["id"] == totals["twin"])
+        twins = (
+            twin for state in states for twin in state["twins"] if twin["id"] == totals["twin"]
+        )
         model_ids = {twin["version"]: twin["model"] for twin in twins}
         for _, _, (_, event, operation, _, _) in happenings:
             field = operation.WhichOneof("kind") or ""
@@ -241,10 +251,14 @@ class _Meanings:
 
     def _is_whole(self, model_id: str) -> bool:
         needed = [model_id]
-        for each in needed:
-            if each not in self._needs:
+        for needed_id in needed:
+            if needed_id not in self._needs:
                 return False
-            needed += [it for it in dict.fromkeys(self._needs[each]) if it not in needed]
+            needed += [
+                dependency
+                for dependency in dict.fromkeys(self._needs[needed_id])
+                if dependency not in needed
+            ]
         return True
 
 

@@ -64,7 +64,9 @@ class Comparison:
         if self._key & PART_MASK == DAY_PART:
             has_samples = proof.segments or excerpt.leaves.keys() - {self._key}
             require(not has_samples, "it shows more than it needs")
-            hours = [each for key, each in excerpt.figures.items() if key != self._key]
+            hours = [
+                other_figures for key, other_figures in excerpt.figures.items() if key != self._key
+            ]
             figures = [list(Figures.together(hours))] if hours else []
             require(encode(notes) != encode(figures), "the seal agrees with its hours")
             return "day"

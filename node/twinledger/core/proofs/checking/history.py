@@ -36,7 +36,7 @@ def check_history(claim: HistoryClaim, head: Checkpoint) -> CheckedClaim:
         updates = _update_facts(claim, authors, effects)
     pruned = sum(update["pruned"] for update in updates)
     facts: dict[str, Any] = {"twin": {**twin_facts(twin), **content}, "updates": updates}
-    times = [each["origin"] for each in updates]
+    times = [update["origin"] for update in updates]
     return checked_claim("history", header, facts, twin=facts["twin"], updates=times, pruned=pruned)
 
 
@@ -46,8 +46,15 @@ def _check_complete(claim: HistoryClaim, twin: TwinRecord) -> None:
         raise LedgerError(Code.PROOF_HISTORY, detail)
     history_head = domains.ZERO_HASH
     for version, update in enumerate(claim.updates, start=1):
-        location = (update.transaction, update.operation, update.height, update.time)
-        history_head = next_head(history_head, claim.id, version, *location)
+        history_head = next_head(
+            history_head,
+            claim.id,
+            version,
+            update.transaction,
+            update.operation,
+            update.height,
+            update.time,
+        )
     if history_head != twin.history_head:
         raise LedgerError(Code.PROOF_HISTORY, "its updates do not add up to the twin's history")
 

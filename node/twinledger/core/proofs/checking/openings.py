@@ -81,5 +81,5 @@ def with_file(proven: Proven, name: str, pieces: Iterable[bytes]) -> Proven:
     except LedgerError:
         raise LedgerError(Code.FILE_DIFFERS) from None
     facts = {**checked.facts, "checked_file": {"name": name, "sha256": digest.hexdigest()}}
-    limits = tuple(each for each in checked.not_proven if each != say("unchecked_file"))
+    limits = tuple(sentence for sentence in checked.not_proven if sentence != say("unchecked_file"))
     return replace(proven, claim=replace(checked, facts=facts, not_proven=limits))

@@ -180,11 +180,14 @@ def checked_part(header: BlockHeader, disclosed: PartProof) -> dict[str, Any]:
         verify_presence(header.state_root, twin_key(twin_id), disclosed.record, proof)
         twin = TwinRecord.decode(twin_id, disclosed.record)
     with errors_as(Code.PROOF_PROPERTY):
-        check_ascending([each.leaf.key for each in disclosed.leaves])
+        check_ascending([leaf_proof.leaf.key for leaf_proof in disclosed.leaves])
         for leaf_proof in disclosed.leaves:
             leaf = leaves.twin_leaf(leaf_proof.leaf)
             verify_leaf(twin.property_root, leaf, StateProof.decode(leaf_proof.proof))
-    return {**twin_facts(twin), **leaves.leaves_json(tuple(each.leaf for each in disclosed.leaves))}
+    return {
+        **twin_facts(twin),
+        **leaves.leaves_json(tuple(leaf_proof.leaf for leaf_proof in disclosed.leaves)),
+    }
 
 
 def _checked_outcomes(header: BlockHeader, disclosed: BlockOutcomes) -> list[dict[str, Any]]:
@@ -206,7 +209,7 @@ def _checked_outcomes(header: BlockHeader, disclosed: BlockOutcomes) -> list[dic
 
 def check_ascending(keys: Iterable[Any]) -> None:
     """Raises PROOF_INVALID unless the keys ascend strictly."""
-    if not all(one < other for one, other in pairwise(keys)):
+    if not all(key < other for key, other in pairwise(keys)):
         raise LedgerError(Code.PROOF_INVALID, "its entries are out of order or duplicated")
 
 

@@ -49,7 +49,9 @@ def checked_claim(
 ) -> CheckedClaim:
     """Returns the result of a check, with the statements and limits that its templates give."""
     shape["header"] = header
-    statements, limits = (sentences(f"{each}[{kind}]", shape) for each in ("statements", "limits"))
+    statements, limits = (
+        sentences(f"{section}[{kind}]", shape) for section in ("statements", "limits")
+    )
     return CheckedClaim(header, tuple(statements), tuple(limits), facts)
 
 

@@ -81,9 +81,9 @@ class Records:
 
 def check_series(claim: SeriesClaim, head: Checkpoint) -> CheckedClaim:
     """Checks the claim of a private series."""
-    it = read_series(claim, head)
-    facts = it.to_json()
-    return replace(checked_claim("series", it.header, facts, **of_series(facts)), series=it)
+    proven = read_series(claim, head)
+    facts = proven.to_json()
+    return replace(checked_claim("series", proven.header, facts, **of_series(facts)), series=proven)
 
 
 def digests_of(series: ProvenSeries) -> ProvenTotals:
@@ -134,7 +134,7 @@ def read_series(claim: SeriesClaim, head: Checkpoint | None) -> ProvenSeries:
         unproven_rights=tuple(sorted({name for day in contents for name in day.unproven_rights})),
         seals=tuple([seal for day in contents for seal in day.seals]),
         gaps=lacking,
-        public=sum(each.count for each in public),
+        public=sum(period_totals.count for period_totals in public),
         disclosed=sum(day_content.disclosed for day_content in contents),
         leaves={day_content.day: dict(day_content.leaves) for day_content in contents},
     )
@@ -178,7 +178,10 @@ def _public_totals(records: Records, scope: Scope, gaps: list[Gap]) -> Iterator[
         return
     time_us = scope.from_us
     while time_us < scope.to_us:
-        keys = [TotalsKey(records.twin_id, records.series.name, it) for it in periods_at(time_us)]
+        keys = [
+            TotalsKey(records.twin_id, records.series.name, period)
+            for period in periods_at(time_us)
+        ]
         keys = [totals_key for totals_key in keys if totals_key.encode() in records.values]
         require(keys, "it lacks the public totals of a part of its period")
         [totals], period = of_periods(keys[:1], records.values.pop), keys[0].period
@@ -209,7 +212,7 @@ def day_contents(
                 for span in day_scope.spans
             ]
     require(len(kept) == len(claim.days), "it has other days than its period needs")
-    contents = {it.day: DayContent(scope, it.day) for it in kept}
+    contents = {day_scope.day: DayContent(scope, day_scope.day) for day_scope in kept}
     for day_scope, proof in zip(kept, claim.days, strict=True):
         contents[day_scope.day].add(
             day_scope, Day.decode(records.take(day_key(day_scope.collection, day_scope.day))), proof
@@ -237,7 +240,7 @@ class _Tally:
             from_us = day_us + hour * HOUR_US
             is_summed = self._add_figures(content, keys, from_us, HOUR_US) or has_days
             if leaves := [leaf for key in keys for leaf in content.leaves.get(key, ())]:
-                is_corrected = any(each.notes for each in leaves)
+                is_corrected = any(leaf.notes for leaf in leaves)
                 require(not (is_summed and is_corrected), "a corrected hour lacks its samples")
                 self._add_leaves(content, leaves, from_us)
 
@@ -245,8 +248,11 @@ class _Tally:
         self, content: DayContent, keys: list[int], from_us: int, length_us: int
     ) -> bool:
         figures = [content.figures[key] for key in keys if key in content.figures]
-        require(not any(each.notes for each in figures), "a corrected hour lacks its samples")
-        self._parts += [_totals(each, from_us, length_us) for each in figures]
+        require(
+            not any(period_figures.notes for period_figures in figures),
+            "a corrected hour lacks its samples",
+        )
+        self._parts += [_totals(period_figures, from_us, length_us) for period_figures in figures]
         return bool(figures)
 
     def _add_leaves(self, content: DayContent, leaves: list[Leaf], from_us: int) -> None:
@@ -266,15 +272,19 @@ class _Tally:
                 hour.times_us, hour.values, map(sources.__getitem__, hour.positions), strict=True
             )
             self.samples[from_us] += [
-                ProvenSample(time_us, value, numbers[it[0]], it[1], content.origins.get(it))
-                for time_us, value, it in kept
+                ProvenSample(
+                    time_us, value, numbers[key], segment, content.origins.get((key, segment))
+                )
+                for time_us, value, (key, segment) in kept
             ]
 
     def totals(self) -> tuple[Totals, tuple[Totals, ...]]:
         """Returns the totals of the period, and those of its hours if they were asked for."""
         scope = self._scope
         periods = []
-        filled = sorted((it for it in self._parts if it.count or it.corrections), key=_period)
+        filled = sorted(
+            (part for part in self._parts if part.count or part.corrections), key=_period
+        )
         for (from_us, _), alike in groupby(filled, _period):
             parts = list(alike)
             digest = b""
@@ -284,7 +294,10 @@ class _Tally:
                 values = [sample.value for sample in own]
                 digest = chain_samples(parts[0].digest or ZERO_HASH, times_us, values)
             periods.append(replace(combined(parts), first_version=0, last_version=0, digest=digest))
-        days = [combined([*it]) for _, it in groupby(periods, lambda each: each.from_us // DAY_US)]
+        days = [
+            combined([*of_day])
+            for _, of_day in groupby(periods, lambda period_totals: period_totals.from_us // DAY_US)
+        ]
         empty = Totals(scope.from_us, scope.to_us)
         whole = combined([empty, *days, empty])
         require(math.isfinite(whole.sum) and whole.count < _COUNT_END, "its totals overflow")
@@ -295,5 +308,13 @@ def _period(totals: Totals) -> tuple[int, int]:
     return totals.from_us, totals.to_us
 
 
-def _totals(it: Figures, from_us: int, length_us: int) -> Totals:
-    return Totals(from_us, from_us + length_us, it.samples, it.numbers, it.min, it.max, it.sum)
+def _totals(figures: Figures, from_us: int, length_us: int) -> Totals:
+    return Totals(
+        from_us,
+        from_us + length_us,
+        figures.samples,
+        figures.numbers,
+        figures.min,
+        figures.max,
+        figures.sum,
+    )

@@ -45,7 +45,7 @@ class SeveralSeries(NamedTuple):
 def records_in(twin: PartProof) -> list[PrivateSeries]:
     """Returns the series of a claim, ordered by their numbers."""
     leaves: dict[bytes, Any] = {leaf.leaf.key: decode(leaf.leaf.record) for leaf in twin.leaves}
-    records = [PrivateSeries.read(twin.id, key.decode(), it) for key, it in leaves.items()]
+    records = [PrivateSeries.read(twin.id, key.decode(), leaf) for key, leaf in leaves.items()]
     return sorted(records, key=lambda series: series.number)
 
 

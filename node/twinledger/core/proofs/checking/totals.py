@@ -80,7 +80,9 @@ def totals_in(claim: Claim) -> ProvenTotals | None:
         if period.to_us != other.from_us:
             detail = f"its periods {period.name} and {other.name} overlap, or leave a gap"
             raise LedgerError(Code.PROOF_STATE, detail)
-    corrections = sorted((_correction(*each, keys) for each in records.items()), key=itemgetter(0))
+    corrections = sorted(
+        (_correction(key, record, keys) for key, record in records.items()), key=itemgetter(0)
+    )
     periods = of_periods(keys, values.get)
     return ProvenTotals(
         keys[0].twin_id, keys[0].series, periods, [correction for _, correction in corrections]
@@ -115,7 +117,9 @@ def check_samples(
     totals = claim if isinstance(claim, ProvenTotals) else totals_in(claim)
     if totals is None or any(p.count and p.to_us - p.from_us > HOUR_US for p in totals.periods):
         raise LedgerError(Code.NO_HOURLY_TOTALS)
-    recorded = {it.from_us: it for it in totals.periods if it.count or it.digest}
+    recorded = {
+        period.from_us: period for period in totals.periods if period.count or period.digest
+    }
     from_us = totals.periods[0].from_us
     to_us = totals.periods[-1].to_us
     given: dict[int, list[int]] = {hour_us: [] for hour_us in recorded}
@@ -155,17 +159,25 @@ def order_of_recording(
         The indexes of the samples for `check_samples`, and the number of hours that were changed.
     """
     totals = claim if isinstance(claim, ProvenTotals) else totals_in(claim)
-    digests = {each.from_us: each.digest for each in totals.periods if each.count} if totals else {}
+    digests = (
+        {period.from_us: period.digest for period in totals.periods if period.count}
+        if totals
+        else {}
+    )
     hours: dict[int, list[int]] = {}
     for index, time_us in enumerate(times_us):
         hours.setdefault(time_us - time_us % HOUR_US, []).append(index)
     changed = 0
     for hour_us in hours.keys() & digests.keys():
         indexes = hours[hour_us]
-        of_hour = [times_us[i] for i in indexes], [values[i] for i in indexes]
-        order = order_for_digest(digests[hour_us], *of_hour, drops_repeats=drops_repeats)
+        order = order_for_digest(
+            digests[hour_us],
+            [times_us[i] for i in indexes],
+            [values[i] for i in indexes],
+            drops_repeats=drops_repeats,
+        )
         if order is not None:
-            hours[hour_us] = [indexes[each] for each in order]
+            hours[hour_us] = [indexes[position] for position in order]
             changed += hours[hour_us] != indexes
     return [index for indexes in hours.values() for index in indexes], changed
 
@@ -184,7 +196,7 @@ def order_for_digest(
         yield [*range(len(times_us))]
         yield (by_time := sorted(range(len(times_us)), key=times_us.__getitem__))
         if drops_repeats:
-            yield list({digest_of([each]): each for each in by_time}.values())
+            yield list({digest_of([sample]): sample for sample in by_time}.values())
 
     return next((order for order in orders() if digest_of(order) == digest), None)
 

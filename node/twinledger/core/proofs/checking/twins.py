@@ -149,9 +149,9 @@ def whole_twin(
     content = leaves.leaves_json(disclosed)
     by_path = {
         section.value: {
-            each["path"]: each["value"]
-            for each in content["properties"]
-            if each["section"] == section
+            leaf["path"]: leaf["value"]
+            for leaf in content["properties"]
+            if leaf["section"] == section
         }
         for section in names.Section
     }

@@ -48,12 +48,12 @@ STATED_MAX: Final = 1_000
 
 def check_excursion(claim: ExcursionClaim, head: Checkpoint) -> CheckedClaim:
     """Checks the claim of an excursion."""
-    it = read_excursion(claim, head)
-    header = it.records.last.header
-    shape = shape_of(it, later_blocks=head.height - header.height)
+    excursion = read_excursion(claim, head)
+    header = excursion.records.last.header
+    shape = shape_of(excursion, later_blocks=head.height - header.height)
     summary = tuple(sentences("summary[excursion]", shape))
     discloses = sentences("excursion_disclosure", shape)
-    facts = it.to_json() | {"answer": summary[0], "discloses": discloses}
+    facts = excursion.to_json() | {"answer": summary[0], "discloses": discloses}
     return replace(checked_claim("excursion", header, facts, **shape), summary=summary)
 
 
@@ -97,8 +97,18 @@ def read_excursion(claim: ExcursionClaim, head: Checkpoint) -> Excursion:
     written = {path: origin for path, _, origin in proven}
     terms = Terms(version.origin, heads[records.last.header.height], since, properties, written)
     is_changed = _outline(current) != _outline(recorded)
-    parts = (claim, records, clause, terms, judge, readings, legs, entries)
-    return Excursion(*parts, current, recorded if is_changed else None)
+    return Excursion(
+        claim,
+        records,
+        clause,
+        terms,
+        judge,
+        readings,
+        legs,
+        entries,
+        current,
+        recorded if is_changed else None,
+    )
 
 
 def _outline(figures: Figures) -> list[tuple[int, int, float | None]]:
@@ -146,8 +156,12 @@ def _bindings(
         if followed and claim.rule in Followed.decode(followed).rules:
             following = following or Since(state.header.height, state.header.time_us)
             yield state, following
-        if accepted and is_in_scope and (it := Acceptance.decode(accepted)).version == number:
-            yield state, Since(it.origin.height, it.origin.block_time_us)
+        if (
+            accepted
+            and is_in_scope
+            and (acceptance := Acceptance.decode(accepted)).version == number
+        ):
+            yield state, Since(acceptance.origin.height, acceptance.origin.block_time_us)
 
 
 def _spans(
@@ -231,7 +245,7 @@ def _stated(claim: ExcursionClaim, readings: Readings, *, as_recorded: bool) -> 
     # The first reading after a withheld period may go on with an episode of that period.
     edges_us = {claim.from_us}
     read_us = sorted(us for us, _ in readings.current)
-    shortened_us = [readings.from_us] * (readings.from_us > claim.from_us)
+    shortened_us = [readings.from_us] if readings.from_us > claim.from_us else []
     for edge_us in (*shortened_us, *(period.to_us for period in readings.withheld)):
         at = bisect_left(read_us, edge_us)
         edges_us.update([edge_us, *read_us[at : at + 1]])

@@ -82,7 +82,7 @@ def scan(judge: Judge, readings: Sequence[Reading], holes_us: Sequence[int]) -> 
                 episodes.append(current := Episode(time_us, time_us, previous_us))
             else:
                 current.reach(time_us, is_dropped=is_dropped)
-            numbers = sorted((float(it) for it in values if is_number(it)), reverse=True)
+            numbers = sorted((float(value) for value in values if is_number(value)), reverse=True)
             current.peak = worst(judge, [current.peak, *numbers])
             is_dropped = False
         elif any(outcome is Outcome.FALSE for outcome, _ in judged):

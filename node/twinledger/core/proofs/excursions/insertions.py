@@ -9,7 +9,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Mapping
 from enum import Enum, auto
-from operator import attrgetter
+from operator import attrgetter, itemgetter
 from typing import NamedTuple
 
 from twinledger.core.ledger.limits import HOUR_US
@@ -84,19 +84,21 @@ class _Private:
     def __init__(self, readings: Readings) -> None:
         samples = readings.private.samples if readings.private else ()
         signed = [(sample.time_us, sample.origin.authors) for sample in samples if sample.origin]
-        self._signed = sorted(signed, key=lambda it: it[0])
+        self._signed = sorted(signed, key=itemgetter(0))
         self._times_us = [time_us for time_us, _ in self._signed]
 
-    def insertion(self, it: Episode) -> Iterator[Insertion]:
+    def insertion(self, episode: Episode) -> Iterator[Insertion]:
         """Yields an episode's first reading with an author that its very first one lacks."""
         times_us = self._times_us
-        own = self._signed[bisect_left(times_us, it.start_us) : bisect_right(times_us, it.until_us)]
+        own = self._signed[
+            bisect_left(times_us, episode.start_us) : bisect_right(times_us, episode.until_us)
+        ]
         foreign = [
             Insertion(Reason.OTHERS, time_us, own[0][1], others)
             for time_us, authors in own
             if (others := _without(authors, own[0][1]))
         ]
-        if foreign and foreign[-1].time_us == it.until_us and not it.is_open:
+        if foreign and foreign[-1].time_us == episode.until_us and not episode.is_open:
             yield foreign[-1]._replace(reason=Reason.OTHER_END)
         else:
             yield from foreign[:1]
@@ -116,7 +118,7 @@ class _Public:
         }
         self._late_us = sorted(late_hours(versions, times_us))
         self._last_us = {_hour_of(us): us for us in times_us}
-        self._usual = self._by(min((it[0] for it in versions.values()), default=0))
+        self._usual = self._by(min((first for first, _ in versions.values()), default=0))
         self._final = max(episodes, key=attrgetter("start_us"), default=None)
 
     def _by(self, version: int) -> tuple[str, ...]:
@@ -128,14 +130,15 @@ class _Public:
         hour = self._hours[hour_us]
         authors = self._usual
         return all(
-            it in self._readings.other_versions or (self._by(it) and {*self._by(it)} <= {*authors})
-            for it in range(hour.first_version, hour.last_version + 1)
+            version in self._readings.other_versions
+            or (self._by(version) and {*self._by(version)} <= {*authors})
+            for version in range(hour.first_version, hour.last_version + 1)
         )
 
-    def insertion(self, it: Episode) -> Iterator[Insertion]:
+    def insertion(self, episode: Episode) -> Iterator[Insertion]:
         """Yields what puts an episode in doubt."""
-        first_us = _hour_of(it.start_us)
-        last_us = _hour_of(it.until_us)
+        first_us = _hour_of(episode.start_us)
+        last_us = _hour_of(episode.until_us)
         late_us = self._late_us
         opening = self._hours.get(first_us)
         closing = self._hours.get(last_us)
@@ -146,21 +149,23 @@ class _Public:
         own_us = late_us[bisect_left(late_us, first_us) : bisect_right(late_us, last_us)]
         doubted_us = [us for us in own_us if not (ending and self._is_all_by(us))]
         if warm and (others := _without(ending, warm)):
-            is_last = self._last_us[last_us] == it.until_us and not closing.corrections
-            is_end = not it.is_open and (is_last or closing.first_version == closing.last_version)
+            is_last = self._last_us[last_us] == episode.until_us and not closing.corrections
+            is_end = not episode.is_open and (
+                is_last or closing.first_version == closing.last_version
+            )
             reason = Reason.OTHER_END if is_end else Reason.OTHERS
-            yield Insertion(reason, it.until_us, warm, others)
+            yield Insertion(reason, episode.until_us, warm, others)
         elif doubted_us and self._usual and (others := _without(warm, self._usual)):
-            yield Insertion(Reason.OTHERS, it.start_us, self._usual, others)
+            yield Insertion(Reason.OTHERS, episode.start_us, self._usual, others)
         elif doubted_us:
             yield Insertion(Reason.LATE, doubted_us[-1])
-        elif it is self._final and self._is_unnamed(it, opening, closing):
-            yield Insertion(Reason.UNNAMED, it.until_us)
+        elif episode is self._final and self._is_unnamed(episode, opening, closing):
+            yield Insertion(Reason.UNNAMED, episode.until_us)
 
-    def _is_unnamed(self, it: Episode, opening: Totals, closing: Totals) -> bool:
+    def _is_unnamed(self, episode: Episode, opening: Totals, closing: Totals) -> bool:
         """Nothing was inserted afterwards if its beginning and its end came in one block."""
         versions = opening.first_version, closing.last_version
-        if it.is_open or closing.from_us < max(self._hours) or versions[0] == versions[1]:
+        if episode.is_open or closing.from_us < max(self._hours) or versions[0] == versions[1]:
             return False
         first, last = map(self._readings.recordings.get, versions)
         is_shown = first and last and (first.height == last.height or all(map(self._by, versions)))

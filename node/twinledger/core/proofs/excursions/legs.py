@@ -141,7 +141,10 @@ def _own_event(records: Records, entry: CustodyEntry) -> int | None:
     """Returns the position of an entry's event, if the file has its receipt."""
     own = entry.origin.transaction_id, EVENT_KINDS[entry.kind]
     events = enumerate(records.events)
-    return next((at for at, it in events if (it.transaction_id, it.event.kind) == own), None)
+    return next(
+        (at for at, happened in events if (happened.transaction_id, happened.event.kind) == own),
+        None,
+    )
 
 
 def _before(records: Records, entry: CustodyEntry) -> list[Happened]:
@@ -160,14 +163,15 @@ def _owners(
     """
     first, *later = records.states
     is_new = first.twin.version == 1 or any(
-        it.event.version == 1 and it.header.height == first.header.height for it in records.events
+        happened.event.version == 1 and happened.header.height == first.header.height
+        for happened in records.events
     )
     require(is_new or first.header.time_us <= claim.from_us, "it lacks the owner at its beginning")
     until_us = min(entry.since_us, claim.to_us) if entry else claim.to_us
     end = entry.origin.height if entry else records.last.header.height + 1
     earlier = _before(records, entry) if entry else records.events
-    sales = [it for it in earlier if it.event.kind is EventKind.TWIN_TRANSFERRED]
-    sales = [it for it in sales if first.header.height < it.header.height]
+    sales = [happened for happened in earlier if happened.event.kind is EventKind.TWIN_TRANSFERRED]
+    sales = [sale for sale in sales if first.header.height < sale.header.height]
     owner = entry.giver if entry and end <= first.header.height else first.twin.owner
     legs = [Leg(owner, claim.from_us, OWNER)]
     for state in later:
@@ -188,7 +192,9 @@ def _owners(
     own = _own_event(records, entry) if entry else None
     if own is not None:
         return legs, records.events[own].event.version
-    states = [it for it in records.states if it.header.height >= end] or [records.last]
-    versions = [it.twin.version + 1 for it in states]
-    versions += [it.event.version for it in records.events if it.header.height > end]
+    states = [state for state in records.states if state.header.height >= end] or [records.last]
+    versions = [state.twin.version + 1 for state in states]
+    versions += [
+        happened.event.version for happened in records.events if happened.header.height > end
+    ]
     return legs, min(versions)

@@ -92,8 +92,8 @@ class Readings:
     def as_recorded(self) -> list[Reading]:
         """Returns the samples before all corrections, in no particular order."""
         alike = defaultdict[bytes, list[Reading]](list)
-        for each in self.current:
-            alike[sample_bytes(*each)].append(each)
+        for sample in self.current:
+            alike[sample_bytes(*sample)].append(sample)
         for change in reversed(
             [
                 sample_change
@@ -104,7 +104,7 @@ class Readings:
             if not change.withdrawn:
                 del alike[sample_bytes(change.time_us, change.new)][-1:]
             alike[sample_bytes(change.time_us, change.old)].append((change.time_us, change.old))
-        return [each for same in alike.values() for each in same]
+        return [sample for same in alike.values() for sample in same]
 
     def height_before(self, from_us: int, to_us: int) -> int | None:
         """Returns a block before which the hours of a period had no sample, if it is proven."""
@@ -125,7 +125,9 @@ class Readings:
 
 def encode_readings(readings: Sequence[Reading]) -> bytes:
     """Returns the field `readings`. As in a digest, an int stands as the double that equals it."""
-    pairs = ((us, double_if_equal(it) if type(it) is int else it) for us, it in readings)
+    pairs = (
+        (us, double_if_equal(value) if type(value) is int else value) for us, value in readings
+    )
     return encode([item for pair in pairs for item in pair])
 
 
@@ -138,12 +140,12 @@ def check_readings(claim: ExcursionClaim, records: Records, head: Checkpoint) ->
             return Readings(claim.from_us, claim.to_us)
         totals = _totals(claim, records)
         try:
-            check_samples(totals, [us for us, _ in current], [it for _, it in current])
+            check_samples(totals, [us for us, _ in current], [value for _, value in current])
         except LedgerError:
             raise LedgerError(
                 Code.PROOF_STATE, "its readings are not those of the ledger"
             ) from None
-        hours = [each for each in totals.periods if each.count or each.corrections]
+        hours = [period for period in totals.periods if period.count or period.corrections]
         recordings = dict(_recordings(records, SERIES + claim.series))
     readings = Readings(
         claim.from_us, claim.to_us, current, [*totals.corrections], hours, recordings
@@ -158,7 +160,9 @@ def check_readings(claim: ExcursionClaim, records: Records, head: Checkpoint) ->
     return readings
 
 
-def _add_gaps(it: Readings, private: ProvenSeries, claim: ExcursionClaim, records: Records) -> None:
+def _add_gaps(
+    readings: Readings, private: ProvenSeries, claim: ExcursionClaim, records: Records
+) -> None:
     recorded = private.record.bindings
     numbers = claim.private[0].withheld
     withheld = [binding for number, binding in enumerate(narrowed(recorded)) if number in numbers]
@@ -167,10 +171,14 @@ def _add_gaps(it: Readings, private: ProvenSeries, claim: ExcursionClaim, record
     either = [*withheld, *(recorded[number] for number in numbers)]
     keys = {key for binding in either for key in overhang_keys(binding, whole)}
     days = {key: values.pop(key) for key in keys if key in values}
-    it.from_us, it.to_us = shown = shown_period(withheld, whole, [us for us, _ in it.current])
+    readings.from_us, readings.to_us = shown = shown_period(
+        withheld, whole, [us for us, _ in readings.current]
+    )
     faults = [gap for gap in private.gaps if gap.kind not in (GapKind.PUBLIC, GapKind.PRIVATE)]
-    it.gaps = sorted([*faults, *withheld_gaps(withheld, shown, days)], key=lambda at: at.from_us)
-    it.withheld, it.other_days = own_gaps(withheld, shown), len(days)
+    readings.gaps = sorted(
+        [*faults, *withheld_gaps(withheld, shown, days)], key=lambda at: at.from_us
+    )
+    readings.withheld, readings.other_days = own_gaps(withheld, shown), len(days)
 
 
 def _decoded(claim: ExcursionClaim) -> list[Reading]:
@@ -180,7 +188,7 @@ def _decoded(claim: ExcursionClaim) -> list[Reading]:
     is_within = all(type(us) is int and claim.from_us <= us < claim.to_us for us, _ in readings)
     require(is_within, "a reading is not of its period")
     require(len(readings) <= READINGS_MAX, f"it has over {READINGS_MAX:,} readings")
-    ordered = sorted(readings, key=lambda each: each[0] // HOUR_US)
+    ordered = sorted(readings, key=lambda sample: sample[0] // HOUR_US)
     require(encode_readings(ordered) == claim.readings, "its readings have another form")
     return readings
 
@@ -203,7 +211,9 @@ def _totals(claim: ExcursionClaim, records: Records) -> ProvenTotals:
     is_own = (*totals[:2], *period) == (claim.id, claim.series, claim.from_us, claim.to_us)
     require(is_own, "its totals are not those of its series and period")
     require(not totals.not_detailed, "it lacks a correction of its period")
-    is_hourly = all(it.to_us - it.from_us == HOUR_US for it in totals.periods if it.corrections)
+    is_hourly = all(
+        period.to_us - period.from_us == HOUR_US for period in totals.periods if period.corrections
+    )
     require(is_hourly, "it lacks the totals of a corrected hour")
     return totals
 
@@ -234,9 +244,15 @@ def _private(claim: ExcursionClaim, records: Records, head: Checkpoint) -> Prove
             else:
                 require(last.take(private_twin_key(claim.id)) is None, "it lacks private readings")
         return None
-    it = read_series(claim.private[0], head)
-    shown = (it.twin_id, it.record.name, it.totals.from_us, it.totals.to_us, it.detail)
+    proven = read_series(claim.private[0], head)
+    shown = (
+        proven.twin_id,
+        proven.record.name,
+        proven.totals.from_us,
+        proven.totals.to_us,
+        proven.detail,
+    )
     wanted = (claim.id, claim.series, claim.from_us, claim.to_us, "samples")
-    is_own = shown == wanted and it.header.height == last.header.height
+    is_own = shown == wanted and proven.header.height == last.header.height
     require(is_own, "its private readings are not those of its series and period")
-    return it
+    return proven

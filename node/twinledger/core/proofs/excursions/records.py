@@ -80,9 +80,13 @@ class Records:
         with errors_as(Code.PROOF_TRANSACTION):
             check_ascending([*(header.height for header in headers), self.last.header.height + 1])
             every = [*_events(claim, headers)]
-        self.events = [it for it in every if it.event.subject == claim.id and it.event.version]
-        self.operations = [it.applied for it in every if it.applied]
-        subjects = {word for it in every for word in it.event.subject.split()}
+        self.events = [
+            happened
+            for happened in every
+            if happened.event.subject == claim.id and happened.event.version
+        ]
+        self.operations = [happened.applied for happened in every if happened.applied]
+        subjects = {word for happened in every for word in happened.event.subject.split()}
         self.others = sorted(subjects - {claim.id, claim.rule})
 
     @property

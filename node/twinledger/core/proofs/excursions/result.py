@@ -105,15 +105,15 @@ def by_custodian(shares: Iterable[Share]) -> dict[str, int]:
     return totals
 
 
-def _episode_json(it: Episode) -> dict[str, Any]:
+def _episode_json(episode: Episode) -> dict[str, Any]:
     return {
-        "start_us": it.start_us,
-        "end_us": None if it.is_open else it.until_us,
-        "held_us": it.held_us,
-        "peak": it.peak,
-        "gap_us": sum(end - start for start, end in it.gaps),
-        "may_begin_earlier": it.is_cut_before,
-        "may_end_later": it.is_open,
+        "start_us": episode.start_us,
+        "end_us": None if episode.is_open else episode.until_us,
+        "held_us": episode.held_us,
+        "peak": episode.peak,
+        "gap_us": sum(end - start for start, end in episode.gaps),
+        "may_begin_earlier": episode.is_cut_before,
+        "may_end_later": episode.is_open,
     }
 
 
@@ -154,7 +154,10 @@ class Excursion:
         claim, readings = self.claim, self.readings
         facts = {
             "excursion": claim.id,
-            **{it: getattr(claim, it) for it in ("alarm", "rule", "series", "from_us", "to_us")},
+            **{
+                name: getattr(claim, name)
+                for name in ("alarm", "rule", "series", "from_us", "to_us")
+            },
             "shown_from_us": readings.from_us,
             "shown_to_us": readings.to_us,
             "complete": self.judge is not None and not readings.gaps,
@@ -173,7 +176,7 @@ class Excursion:
             "recorded_by": sorted(
                 {who for recording in readings.recordings.values() for who in recording[1]}
             ),
-            "readings": [[us, value_to_json(it)] for us, it in readings.current],
+            "readings": [[us, value_to_json(value)] for us, value in readings.current],
         }
         if readings.private:
             facts["private_series"] = [readings.private.to_json()]

@@ -16,25 +16,36 @@ from twinledger.core.proofs.wording.functions import Shape
 from twinledger.core.proofs.wording.shapes import of_series
 
 
-def shape_of(it: Excursion, later_blocks: int) -> Shape:
+def shape_of(excursion: Excursion, later_blocks: int) -> Shape:
     """Returns what a claim proves, given how many blocks follow it in the signed head."""
-    records = it.records
-    readings = it.readings
-    leading = it.leading
+    records = excursion.records
+    readings = excursion.readings
+    leading = excursion.leading
 
     def held_by(episodes: Iterable[Episode]) -> dict[str, int]:
-        return by_custodian(share for each in episodes for share in shares_of(each, it.legs))
+        return by_custodian(
+            share for episode in episodes for share in shares_of(episode, excursion.legs)
+        )
 
-    peaks = [leading.peak, *(each.peak for each in leading.shorter)]
-    head = {"latest": it.terms.head.latest, "withdrawn": it.terms.head.withdrawn}
+    peaks = [leading.peak, *(episode.peak for episode in leading.shorter)]
+    head = {"latest": excursion.terms.head.latest, "withdrawn": excursion.terms.head.withdrawn}
     return {
-        **{name: getattr(it.claim, name) for name in ("id", "rule", "series", "from_us", "to_us")},
-        **{name: getattr(it, name) for name in ("clause", "judge", "readings", "legs", "entries")},
-        **{name: getattr(it, name) for name in ("current", "recorded", "leading", "times_us")},
+        **{
+            name: getattr(excursion.claim, name)
+            for name in ("id", "rule", "series", "from_us", "to_us")
+        },
+        **{
+            name: getattr(excursion, name)
+            for name in ("clause", "judge", "readings", "legs", "entries")
+        },
+        **{
+            name: getattr(excursion, name)
+            for name in ("current", "recorded", "leading", "times_us")
+        },
         **{name: getattr(records, name) for name in ("states", "operations", "others")},
         "header": records.last.header,
         "later_blocks": later_blocks,
-        "terms": it.terms._asdict() | head,
+        "terms": excursion.terms._asdict() | head,
         "updates": len({event.event.version for event in records.events}),
         "leaves": [
             {**leaf, "key": key} for at in records.states for key, leaf in at.leaves.items()
@@ -44,33 +55,38 @@ def shape_of(it: Excursion, later_blocks: int) -> Shape:
         "private": readings.private and of_series(readings.private.to_json()),
         "withheld": [Episode(gap.from_us, gap.to_us) for gap in readings.withheld],
         "is_only_withheld": readings.is_only_withheld,
-        "is_as_recorded": leading is it.recorded,
-        "worst": worst(it.judge, peaks) if it.judge else None,
-        "unread_us": _unread_us(it),
-        "uncertain_us": _uncertain_us(it),
-        "unseen_with": _unseen_with(it),
-        "doubt": _doubt(it),
-        "shares": lambda episode: [*shares_of(episode, it.legs)],
+        "is_as_recorded": leading is excursion.recorded,
+        "worst": worst(excursion.judge, peaks) if excursion.judge else None,
+        "unread_us": _unread_us(excursion),
+        "uncertain_us": _uncertain_us(excursion),
+        "unseen_with": _unseen_with(excursion),
+        "doubt": _doubt(excursion),
+        "shares": lambda episode: [*shares_of(episode, excursion.legs)],
         "held_by": held_by,
     }
 
 
-def _unseen_with(it: Excursion) -> Leg | None:
+def _unseen_with(excursion: Excursion) -> Leg | None:
     """Returns another custodian's leg with the last good reading, if a gap follows that."""
-    for first in it.leading.excursions[:1]:
+    for first in excursion.leading.excursions[:1]:
         if first.previous_us is not None and first.start_us - first.previous_us > GAP_US:
-            leg = it.legs[leg_at(it.legs, first.previous_us)]
-            return None if leg.custodian == it.leading.shares[0].leg.custodian else leg
+            leg = excursion.legs[leg_at(excursion.legs, first.previous_us)]
+            return None if leg.custodian == excursion.leading.shares[0].leg.custodian else leg
     return None
 
 
-def _doubt(it: Excursion) -> Shape | None:
+def _doubt(excursion: Excursion) -> Shape | None:
     """Returns the first possible insertion, and prefers one whose author is proven."""
     layers = [
-        [*figures.excursions, *figures.shorter] for figures in (it.current, it.recorded) if figures
+        [*figures.excursions, *figures.shorter]
+        for figures in (excursion.current, excursion.recorded)
+        if figures
     ]
     doubts = [
-        insertion for layer in layers if it.judge for insertion in insertions(it.readings, layer)
+        insertion
+        for layer in layers
+        if excursion.judge
+        for insertion in insertions(excursion.readings, layer)
     ]
     if not doubts:
         return None
@@ -80,13 +96,13 @@ def _doubt(it: Excursion) -> Shape | None:
     return doubt._asdict() | {"reason": reason, "start_us": start_us}
 
 
-def _uncertain_us(it: Excursion) -> int:
+def _uncertain_us(evidence: Excursion) -> int:
     """Returns for how long the excursions lie where a reading that is not shown may hold."""
-    times_us = [*it.times_us, it.claim.to_us]
+    times_us = [*evidence.times_us, evidence.claim.to_us]
     last = len(times_us) - 1
     holes = merged(
         Gap(GapKind.PRIVATE, hole.from_us, times_us[bisect_left(times_us, hole.to_us, hi=last)])
-        for hole in it.readings.holes
+        for hole in evidence.readings.holes
     )
     return max(
         sum(
@@ -94,19 +110,19 @@ def _uncertain_us(it: Excursion) -> int:
             for excursion in figures.excursions
             for at in holes
         )
-        for figures in (it.leading, it.current)
+        for figures in (evidence.leading, evidence.current)
     )
 
 
-def _unread_us(it: Excursion) -> int:
+def _unread_us(excursion: Excursion) -> int:
     """Returns the length of the period's gaps, in which an excursion would have gone unseen.
 
     The periods of other readers do not count.
     """
-    others = it.readings.withheld
+    others = excursion.readings.withheld
     lengths_us = (
         end - start - sum(max(min(end, at.to_us) - max(start, at.from_us), 0) for at in others)
-        for start, end in pairwise([*it.times_us, it.readings.to_us])
+        for start, end in pairwise([*excursion.times_us, excursion.readings.to_us])
         if end - start > GAP_US
     )
     return sum(length_us for length_us in lengths_us if length_us > GAP_US)

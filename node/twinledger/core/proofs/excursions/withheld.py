@@ -22,26 +22,28 @@ _DAYS_MAX: Final = 62
 def _gap(from_us: int, to_us: int, period: Period) -> list[Gap]:
     from_us = max(from_us, period[0])
     to_us = min(to_us, period[1])
-    return [Gap(GapKind.PRIVATE, from_us, to_us, is_makers_word=True)] * (from_us < to_us)
+    return [Gap(GapKind.PRIVATE, from_us, to_us, is_makers_word=True)] if from_us < to_us else []
 
 
-def _overhang(it: SeriesBinding, period: Period) -> list[Gap]:
+def _overhang(binding: SeriesBinding, period: Period) -> list[Gap]:
     """Returns the time after its end, for which it took samples until the block that ended it."""
-    return _gap(max(it.from_us, it.to_us), it.reach_us + SAMPLE_LEAD_US_MAX + 1, period)
+    return _gap(
+        max(binding.from_us, binding.to_us), binding.reach_us + SAMPLE_LEAD_US_MAX + 1, period
+    )
 
 
-def overhang_keys(it: SeriesBinding, period: Period) -> list[bytes]:
+def overhang_keys(binding: SeriesBinding, period: Period) -> list[bytes]:
     """Returns the keys of the days that can show its overhang to be empty; none of too many."""
-    for gap in _overhang(it, period):
+    for gap in _overhang(binding, period):
         days = range(gap.from_us // DAY_US, (gap.to_us - 1) // DAY_US + 1)
-        if it.ended and len(days) <= _DAYS_MAX:
-            return [day_key(it.collection, day) for day in days]
+        if binding.ended and len(days) <= _DAYS_MAX:
+            return [day_key(binding.collection, day) for day in days]
     return []
 
 
-def is_younger(raw: bytes | None, it: SeriesBinding) -> bool:
+def is_younger(raw: bytes | None, binding: SeriesBinding) -> bool:
     """Returns whether a day had no segment when a binding was ended."""
-    return raw is None or Day.decode(raw).first_height > it.ended
+    return raw is None or Day.decode(raw).first_height > binding.ended
 
 
 def shown_period(
@@ -76,7 +78,9 @@ def withheld_gaps(
     """
     yield from own_gaps(withheld, period)
     doubts = []
-    for binding in (each for each in withheld if each.begun != each.ended):  # else it never had one
+    for binding in (
+        candidate for candidate in withheld if candidate.begun != candidate.ended
+    ):  # else it never had one
         keys = overhang_keys(binding, period)
         if not (keys and all(key in days and is_younger(days[key], binding) for key in keys)):
             doubts += _overhang(binding, period)

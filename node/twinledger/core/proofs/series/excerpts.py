@@ -87,16 +87,21 @@ def notes_at(excerpt: Excerpt, key: int) -> list[object]:
     return excerpt.leaves[key].notes if key in excerpt.leaves else []
 
 
-def evident_refusal(leaf: Leaf, day: int, entry: SegmentEntry, it: SeriesBinding) -> str:
+def evident_refusal(leaf: Leaf, day: int, entry: SegmentEntry, binding: SeriesBinding) -> str:
     """Returns the code of a leaf whose form or period is wrong; else nothing."""
     try:
         first_us, last_us, _ = check_form(leaf, day, entry)
     except LedgerError:
         return Code.BAD_SEGMENT.value
     height = entry.origin.height
-    end_us = it.reach_us + SAMPLE_LEAD_US_MAX if entry.corrects else it.to_us
-    is_late = 0 < it.ended < height and last_us >= end_us
-    if it.begun >= height or 0 < it.closed < height or first_us < it.from_us or is_late:
+    end_us = binding.reach_us + SAMPLE_LEAD_US_MAX if entry.corrects else binding.to_us
+    is_late = 0 < binding.ended < height and last_us >= end_us
+    if (
+        binding.begun >= height
+        or 0 < binding.closed < height
+        or first_us < binding.from_us
+        or is_late
+    ):
         return Code.SERIES_NOT_BOUND.value
     is_early = last_us > entry.origin.block_time_us + SAMPLE_LEAD_US_MAX
     return Code.BAD_SAMPLE_TIME.value if is_early else ""

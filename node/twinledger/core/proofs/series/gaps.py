@@ -110,12 +110,12 @@ def omission_gap(omission: Omission, day: int, hours: int) -> Gap:
 def merged(gaps: Iterable[Gap]) -> tuple[Gap, ...]:
     """Returns gaps in the order of time. Those that touch, and are otherwise equal, become one."""
     result: list[Gap] = []
-    for gap in sorted(gaps, key=lambda each: (_cause(each), each.from_us)):
+    for gap in sorted(gaps, key=lambda gap: (_cause(gap), gap.from_us)):
         if result and _cause(last := result[-1]) == _cause(gap) and gap.from_us <= last.to_us:
             result[-1] = replace(last, to_us=max(last.to_us, gap.to_us))
         else:
             result.append(gap)
-    return tuple(sorted(result, key=lambda each: each.from_us))
+    return tuple(sorted(result, key=lambda gap: gap.from_us))
 
 
 def only_by_period(twin_id: str, series: str) -> LedgerError:

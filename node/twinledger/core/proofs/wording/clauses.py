@@ -23,7 +23,7 @@ def minutes(span_us: int) -> str:
 
 def condition(clause: Clause) -> str:
     """Returns `telemetry.temperature > 8`."""
-    parts = [f"silent({path_text(each)})" for each in clause.silent]
+    parts = [f"silent({path_text(path)})" for path in clause.silent]
     if not parts or clause.node.name != "literal" or clause.node.content is not True:
         parts.append(_text(clause.node, "&&" if parts else ""))
     return " && ".join(parts)

@@ -50,7 +50,7 @@ def field(owner: Any, name: str) -> Any:
     descriptor: Any = owner.DESCRIPTOR.fields_by_name[name]
     if enum := descriptor.enum_type:
         if is_repeated(descriptor):
-            return [_enum_name(enum, each) for each in content]
+            return [_enum_name(enum, number) for number in content]
         return _enum_name(enum, content)
     return list(content) if is_repeated(descriptor) else content
 
@@ -80,7 +80,7 @@ def _groups(pairs: Iterable[Shape]) -> list[Shape]:
 
 
 def _sorted(items: Iterable[Any], name: str = "", *, reverse: bool = False) -> list[Any]:
-    return sorted(items, key=lambda each: field(each, name) if name else each, reverse=reverse)
+    return sorted(items, key=lambda item: field(item, name) if name else item, reverse=reverse)
 
 
 def _fitting(texts: list[str], room: int) -> list[str]:
@@ -139,8 +139,8 @@ def _within(operation: Any, *, is_inner: bool = False) -> Iterator[Shape]:
     """Yields an operation and those that it holds, each under whether it is held."""
     yield _pair(is_inner, operation)
     kind = operation.WhichOneof("kind")
-    for each in _fields(getattr(operation, kind)) if kind else ():
-        for inner in each["messages"] if each["type"] == "Operation" else ():
+    for described_field in _fields(getattr(operation, kind)) if kind else ():
+        for inner in described_field["messages"] if described_field["type"] == "Operation" else ():
             yield from _within(inner, is_inner=True)
 
 
@@ -183,7 +183,7 @@ FUNCTIONS: Final[dict[str, Callable[..., Any]]] = {
     "sum": sum,
     "take": lambda items, count: items[:count],
     "fitting": _fitting,
-    "where": lambda items, name, content: [it for it in items if field(it, name) == content],
+    "where": lambda items, name, content: [item for item in items if field(item, name) == content],
     "sorted": _sorted,
     "largest_first": lambda items, name: _sorted(items, name, reverse=True),
     "reversed": lambda items: items[::-1],
@@ -191,10 +191,12 @@ FUNCTIONS: Final[dict[str, Callable[..., Any]]] = {
     "ascending": lambda items: sorted(set(items)),
     "set_of": set,
     "pair": _pair,
-    "pairs": lambda it: [_pair(*each) for each in it.items()] if isinstance(it, Mapping) else [],
-    "numbered": lambda items: [_pair(*each) for each in enumerate(items, start=1)],
+    "pairs": lambda mapping: (
+        [_pair(*entry) for entry in mapping.items()] if isinstance(mapping, Mapping) else []
+    ),
+    "numbered": lambda items: [_pair(*numbered) for numbered in enumerate(items, start=1)],
     "groups": _groups,
-    "table": lambda items, name="content": {each["key"]: each[name] for each in items},
+    "table": lambda items, name="content": {item["key"]: item[name] for item in items},
     # Messages and records.
     "has": _has,
     "has_unknown": lambda message: len(UnknownFieldSet(message)) > 0,
@@ -203,14 +205,21 @@ FUNCTIONS: Final[dict[str, Callable[..., Any]]] = {
     "fields": lambda message: [*_fields(message)],
     "within": lambda operation: [*_within(operation)],
     "wire": _wire,
-    "given": lambda it, name: _wire(getattr(it, name)) if it.HasField(name) else None,
+    "given": lambda message, name: (
+        _wire(getattr(message, name)) if message.HasField(name) else None
+    ),
     "stored": value_from_json,
     "is_status": lambda content: isinstance(content, str | bool),
     "steps": lambda events, effects: [*_steps(events, effects)],
     "newcomer": _newcomer,
     # Words for names, values and times.
-    **{it: getattr(phrases, it) for it in ("name", "names", "relationship", "value", "whole_text")},
-    **{it: getattr(phrases, it) for it in ("listing", "some", "plural", "rounded", "roughly")},
+    **{
+        name: getattr(phrases, name)
+        for name in ("name", "names", "relationship", "value", "whole_text")
+    },
+    **{
+        name: getattr(phrases, name) for name in ("listing", "some", "plural", "rounded", "roughly")
+    },
     "grouped": "{:,}".format,
     "hex": bytes.hex,
     "ascii": exact_ascii,

@@ -35,22 +35,27 @@ _WARNINGS: Final = {label: re.compile(say(f"warning[{label}]")) for label in var
 
 def overview(summary: Sequence[str], claim: Claim, facts: dict[str, Any]) -> tuple[str, ...]:
     """Returns half a page on a checked claim, given its summary and its facts."""
-    sentences = [legible(each) for each in summary]
+    sentences = [legible(sentence) for sentence in summary]
     # The summary of a case or an erasure is written to be short, and none of it may be left out.
     if claim.kind in ("case", "excursion") or "erasure" in facts or _fits(sentences):
         return tuple(summary)
     opening = [_shortened(sentences[0], _MAIN_MAX), sentences[1]]
     if claim.kind not in variants("overview"):
         return _excerpt(opening, sentences)
-    opening += [each for each in sentences[2:3] if "a restart of the ledger" in _warnings(each)]
+    opening += [
+        sentence for sentence in sentences[2:3] if "a restart of the ledger" in _warnings(sentence)
+    ]
     closing = _closing(len(sentences), Counter())
     shape = shape_of(claim, facts)
     own = catalogue.sentences(
         f"overview[{claim.kind}]", shape | {"late": _late(shape.get("updates", ()))}
     )
-    ranked = [(each[0], _shortened(each[2:], _OTHER_MAX)) for each in own]
+    # Each sentence begins with its rank, one character, and a separator.
+    ranked = sorted(
+        (line[0], index, _shortened(line[2:], _OTHER_MAX)) for index, line in enumerate(own)
+    )
     kept: dict[int, str] = {}
-    for index, (_, sentence) in sorted(enumerate(ranked), key=lambda each: each[1][0]):
+    for _, index, sentence in ranked:
         if _fits([*opening, *kept.values(), sentence, closing]):
             kept[index] = sentence
     return (*opening, *(kept[index] for index in sorted(kept)), closing)
@@ -87,7 +92,7 @@ def _closing(count: int, unseen: Counter[str]) -> str:
 
 def _excerpt(opening: list[str], sentences: Sequence[str]) -> tuple[str, ...]:
     warnings = [_warnings(sentence) for sentence in sentences]
-    total = Counter(each for kinds in warnings for each in kinds)
+    total = Counter(kind for kinds in warnings for kind in kinds)
     longest_closing = _closing(len(sentences), total)
     others = range(len(opening), len(sentences))
     alone = {
@@ -103,7 +108,9 @@ def _excerpt(opening: list[str], sentences: Sequence[str]) -> tuple[str, ...]:
             if not _fits([*opening, *_with_gaps(more), longest_closing]):
                 break
             kept = more
-    visible = Counter(warning for it in (*opening, *kept.values()) for warning in _warnings(it))
+    visible = Counter(
+        warning for sentence in (*opening, *kept.values()) for warning in _warnings(sentence)
+    )
     return (*opening, *_with_gaps(kept), _closing(len(sentences), total - visible))
 
 
@@ -117,17 +124,22 @@ def _with_gaps(kept: Mapping[int, str]) -> Iterator[str]:
 def _late(updates: Sequence[Shape]) -> Shape | None:
     """Returns the alarms that are dated before a change which was recorded first, if any."""
     late: list[Shape] = []
-    latest: tuple[int, Shape] | None = None
-    for update in (each for each in updates if each["transaction"] or each["effect"]):
+    latest: Shape | None = None
+    latest_us = 0
+    for update in (update for update in updates if update["transaction"] or update["effect"]):
         operation = update["operation"] or Operation()
         date_us = _date_us(operation, update["block_time_us"])
-        if latest is None or date_us > latest[0]:
-            latest = date_us, update
-        elif operation.HasField("raise_event") and date_us < latest[0]:
-            late.append({"alarm": update, "other": latest[1], "span_us": latest[0] - date_us})
+        if latest is None or date_us > latest_us:
+            latest = update
+            latest_us = date_us
+        elif operation.HasField("raise_event") and date_us < latest_us:
+            late.append({"alarm": update, "other": latest, "span_us": latest_us - date_us})
     if not late:
         return None
-    worst = max(reversed(late), key=lambda it: it["other"]["height"] < it["alarm"]["height"])
+    worst = max(
+        reversed(late),
+        key=lambda late_alarm: late_alarm["other"]["height"] < late_alarm["alarm"]["height"],
+    )
     return worst | {"count": len(late)}
 
 

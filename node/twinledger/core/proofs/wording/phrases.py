@@ -84,14 +84,14 @@ def capital(sentence: str) -> str:
     return sentence[:1].upper() + sentence[1:]
 
 
-def noun(count: int, one: str, many: str = "") -> str:
+def noun(count: int, singular: str, many: str = "") -> str:
     """Returns the singular or the plural, which by default ends in an added s."""
-    return one if count == 1 else many or f"{one}s"
+    return singular if count == 1 else many or f"{singular}s"
 
 
-def plural(count: int, one: str, many: str = "") -> str:
+def plural(count: int, singular: str, many: str = "") -> str:
     """Returns `1 twin` or `1,200 twins`."""
-    return f"{count:,} {noun(count, one, many)}"
+    return f"{count:,} {noun(count, singular, many)}"
 
 
 def value(content: CanonicalValue) -> str:
@@ -154,7 +154,7 @@ def _collection(content: list[CanonicalValue] | dict[str, CanonicalValue]) -> st
         kind = "table" if isinstance(content, dict) else "list"
         return f"a {kind} of {plural(len(items), 'entry', 'entries')}"
     if isinstance(content, dict):
-        entries = (f"{legible_quote(key)}: {value(each)}" for key, each in content.items())
+        entries = (f"{legible_quote(key)}: {value(item)}" for key, item in content.items())
         return "{" + ", ".join(entries) + "}"
     return "[" + ", ".join(map(value, items)) + "]"
 
@@ -166,7 +166,7 @@ def duration(span_us: int) -> str:
     if days >= _TWO_YEARS_DAYS:
         return f"over {plural(days * 2 // _TWO_YEARS_DAYS, 'year')}"
     parts = [(days, "day"), (hours, "hour"), (0 if days else minutes, "minute")]
-    return listing(plural(*part) for part in parts if part[0]) or "less than a minute"
+    return listing(plural(count, unit) for count, unit in parts if count) or "less than a minute"
 
 
 def time_text(time_us: int) -> str:

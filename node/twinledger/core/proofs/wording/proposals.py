@@ -53,7 +53,7 @@ def meaning(change: Change, before: Consortium | None = None) -> list[str]:
             ends = "its node, its vote and all its keys end, and its name can never be used again"
             return [f"The company {name(member)} leaves the consortium: {ends}."]
         case ChangeRules(rules, limits):
-            return [_setting(each, number, before) for each, number in (*rules, *limits)]
+            return [_setting(setting, number, before) for setting, number in (*rules, *limits)]
         case ChangeProtocol(version, height):
             return [
                 f"From block {height:,} on, the ledger runs under protocol {version}, for good.",
@@ -81,7 +81,7 @@ def settings_in_words(consortium: Consortium) -> dict[str, str]:
             needed = certificate_quorum(rules, members)
             text = f"{needed} of {members}, {_quorum_reason(number, needed)}"
         elif amount is _share:
-            needed = next(each for each in range(members + 1) if passes(each, members, number))
+            needed = next(votes for votes in range(members + 1) if passes(votes, members, number))
             text += f", now {needed} of {members}"
         sentences[setting] = f"{subject} is {text}."
     return sentences

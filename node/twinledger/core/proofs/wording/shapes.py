@@ -89,14 +89,16 @@ def of_case(facts: Facts) -> Shape:
         **facts,
         "id": facts["case"],
         "states": [
-            {"header": it, "twins": [*map(twin_leaves, it["twins"])]} for it in facts["states"]
+            {"header": state, "twins": [*map(twin_leaves, state["twins"])]}
+            for state in facts["states"]
         ],
         "values": [*map(_with_twin_id, facts["values"])],
         "series": [*map(of_totals, facts["series"])],
         "private_series": [*map(of_series, facts.get("private_series", ()))],
         "timeline": [*map(_with_twin_id, facts["timeline"])],
         "links": [
-            {**it, "source_id": it["source"], "target_id": it["target"]} for it in facts["links"]
+            {**link, "source_id": link["source"], "target_id": link["target"]}
+            for link in facts["links"]
         ],
     }
 

@@ -87,13 +87,14 @@ def _check_keys(definition: Definition, table: Table) -> None:
     """Refuses two different lines with one key. Tags sort before the names that rely on them."""
     lines = [line.split(" ", 2) for line in lines_of(table)]
     for first, second in pairwise(lines):
-        if first[0] != second[0] or first[0][0] == "#":
+        key = first[0]
+        if key != second[0] or key.startswith("#"):
             continue
-        if first[0][0] == "@":
+        if key.startswith("@"):
             rule = f"the ids {first[1]} and {second[1]} have the same short hash; change one"
             raise _invalid(definition, "id", rule)
         owners = sorted([_tagged(table, line[1])[0] for line in (first, second)])
-        raise _invalid(definition, first[0], f"both {owners[0]} and {owners[1]} define this name")
+        raise _invalid(definition, key, f"both {owners[0]} and {owners[1]} define this name")
 
 
 def _tagged(table: Table, tag: str) -> list[str]:

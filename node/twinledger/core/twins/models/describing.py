@@ -183,7 +183,7 @@ def difference(old: Model, new: Model) -> str:
         "lacks": [path for path in before if path not in after],
         "changes": [path for path in after if before.get(path, after[path]) != after[path]],
     }
-    clauses = [f"{verb} {_listed(each)}" for verb, each in paths.items() if each]
+    clauses = [f"{verb} {_listed(verb_paths)}" for verb, verb_paths in paths.items() if verb_paths]
     if old.extends != new.extends:
         clauses.append("extends other models")
     return " and ".join(clauses) or "differs in texts, order, nested schemas or the DTDL version"

@@ -133,7 +133,7 @@ class ModelNames:
         versions = [
             candidate for candidate in candidates if version in ("", candidate.partition(";")[2])
         ]
-        if candidates and len({_stem(each) for each in versions}) != 1:
+        if candidates and len({_stem(version) for version in versions}) != 1:
             raise AmbiguousModel(name, candidates)
         return versions
 

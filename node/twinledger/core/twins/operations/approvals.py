@@ -78,13 +78,13 @@ def _read_ask(parse: _Parser, message: operation_pb2.AskApproval, limits: Limits
     for operation in message.operations:
         if fault := _NOT_APPROVABLE.get(operation.WhichOneof("kind") or ""):
             raise LedgerError(Code.NOT_APPROVABLE, fault)
-    raw = tuple([each.SerializeToString() for each in message.operations])
+    raw = tuple([operation.SerializeToString() for operation in message.operations])
     if (size := sum(map(len, raw))) > approvals.OPERATIONS_BYTES_MAX:
         detail = (
             f"its operations have {size:,} bytes; the limit is {approvals.OPERATIONS_BYTES_MAX:,}"
         )
         raise LedgerError(Code.APPROVAL_TOO_LARGE, detail)
-    operations = tuple([parse(each, limits) for each in message.operations])
+    operations = tuple([parse(operation, limits) for operation in message.operations])
     twins = tuple(
         sorted(
             {twin for parsed_operation in operations if (twin := _updated_twin(parsed_operation))}
@@ -275,9 +275,13 @@ def _no_seat(approval: ApprovalRecord, context: Context) -> LedgerError:
 
 def _answer(context: Context, *, approves: bool, reason: str = "") -> Answer:
     author = context.authors[0]
-    block = (context.time_us, context.height)
     origin = Origin(
-        context.transaction_id, (author.identity,), None, *block, context.transaction_index
+        context.transaction_id,
+        (author.identity,),
+        None,
+        context.time_us,
+        context.height,
+        context.transaction_index,
     )
     return Answer(approves, author.public_key, reason, origin)
 

@@ -95,7 +95,7 @@ def send(state: StateDraft, operation: SendCommand, context: Context) -> Event:
         _check_room(twin, listed, context)
 
     if len(listed) == KEPT_MAX:
-        closed = min(listed, key=lambda each: each.closes_at_us)
+        closed = min(listed, key=lambda command: command.closes_at_us)
         listed.remove(closed)
         state.delete(command_key(twin.twin_id, closed.name, closed.number))
     number = twin.version + 1
@@ -126,7 +126,7 @@ def _check_deadline(ahead_us: int) -> None:
 
 def _check_room(twin: TwinRecord, listed: Sequence[Listed], context: Context) -> None:
     """Raises TOO_MANY_COMMANDS unless the authors may open one more request."""
-    senders = [each.sender for each in listed if each.closes_at_us > context.time_us]
+    senders = [command.sender for command in listed if command.closes_at_us > context.time_us]
     sender = context.authors[0].identity
     limit = OPEN_MAX if has_keeper(context, twin.owner) else OPEN_FOR_OTHERS_MAX
     if senders.count(sender) >= OPEN_PER_SENDER_MAX:
@@ -177,7 +177,7 @@ def answer(state: StateDraft, operation: AnswerCommand, context: Context) -> Eve
     raw = state.get(command_key(twin.twin_id, operation.name, operation.number))
     if raw is None:
         raise LedgerError(Code.COMMAND_NOT_FOUND, label)
-    listed = {each.number: each for each in load_list(state, twin.twin_id)}
+    listed = {command.number: command for command in load_list(state, twin.twin_id)}
     request = listed[operation.number]
     if request.closes_at_us <= context.time_us:
         raise LedgerError(

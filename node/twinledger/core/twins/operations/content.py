@@ -347,7 +347,7 @@ def _load_to_administer(
 def _store(state: StateDraft, content: Content, version: int, context: Context) -> None:
     """Stores a path's record, with the holders that follow from its readers at a twin's version."""
     members = holders_of(content.readers)
-    holders = {each.member: each for each in content.holders}
+    holders = {holder.member: holder for holder in content.holders}
     for member, holder in list(holders.items()):
         if holder.since and member not in members:
             holders[member] = Holder(member, 0, version)
@@ -356,7 +356,9 @@ def _store(state: StateDraft, content: Content, version: int, context: Context) 
         if known is None or not known.since:
             holders[member] = Holder(member, content.number, 0 if known is None else known.asked)
     # Those that were asked first are dropped. Who has left is unknown to a reader who replays this.
-    former = sorted([(each.asked, each.member) for each in holders.values() if not each.since])
+    former = sorted(
+        [(holder.asked, holder.member) for holder in holders.values() if not holder.since]
+    )
     for _, member in former[: max(0, len(holders) - HOLDERS_MAX)]:
         del holders[member]
     content = replace(content, holders=tuple([holders[member] for member in sorted(holders)]))

@@ -210,8 +210,16 @@ def correct(state: StateDraft, operation: CorrectSamples, context: Context) -> E
         span = _span_after(state, operation, span, taken, model, context)
         _note_correction(operation, values, earlier, taken, context)
         record_key = correction_key(hour, before.revisions + 1)
-        fields = (operation.changes, operation.reason, twin.version + 1, origin)
-        state.put(record_key, encode_correction(*fields, chained_salt(context, record_key, None)))
+        state.put(
+            record_key,
+            encode_correction(
+                operation.changes,
+                operation.reason,
+                twin.version + 1,
+                origin,
+                chained_salt(context, record_key, None),
+            ),
+        )
     if span is not None:
         salt = leaf_salt(context.salt, context.operation_index, path.encode())
         state.put(key, span.encode(origin, salt))
@@ -233,9 +241,19 @@ def _note_correction(
         times_us = [change.time_us for change in operation.changes if not change.withdrawn]
         changed_us = tuple(sorted([change.time_us for change in operation.changes]))
         path = state_keys.series_leaf_key(operation.hour.series)
-        event = context.operation_index, EventKind.SAMPLES_CORRECTED, operation.twin_id, path
         context.details.append(
-            Detail(*event, times_us, values, span, context.authors, changed_us, tuple(taken))
+            Detail(
+                context.operation_index,
+                EventKind.SAMPLES_CORRECTED,
+                operation.twin_id,
+                path,
+                times_us,
+                values,
+                span,
+                context.authors,
+                changed_us,
+                tuple(taken),
+            )
         )
 
 
@@ -336,10 +354,11 @@ def _span_after(
 
 
 def _read_hour(twin_id: str, series: str, time_us: int, limits: Limits) -> TotalsKey:
-    checked = names.twin_id(twin_id), names.path(series, limits.max_path_depth)
+    checked_id = names.twin_id(twin_id)
+    checked_series = names.path(series, limits.max_path_depth)
     if not 0 <= time_us < CALENDAR_END_US:
         raise LedgerError(Code.BAD_SAMPLE_TIME, f"{time_us} is not in the years 1970 to 9999")
-    return TotalsKey(*checked, periods_at(time_us)[-1])
+    return TotalsKey(checked_id, checked_series, periods_at(time_us)[-1])
 
 
 def _check_within(hour: TotalsKey, times_us: Iterable[int]) -> None:

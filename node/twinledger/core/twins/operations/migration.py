@@ -88,7 +88,7 @@ def _read_migrate(message: operation_pb2.MigrateTwin, limits: Limits) -> Migrate
         optional(message, "observed_at_us"),
         names.model(message.model),
         changes,
-        tuple([_read_property(*each) for each in _split(message.properties)]),
+        tuple([_read_property(*encoded) for encoded in _split(message.properties)]),
         tuple(
             [
                 (names.relationship(name), names.twin_id(target))

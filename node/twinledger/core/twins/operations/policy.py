@@ -304,7 +304,11 @@ def _require_remaining(state: StateView, guard: Guard, sign_off: SignOff) -> Non
     try:
         guard.require_signed(needed)
     except LedgerError as error:
-        gone = [it for it in map(_member_in, needed.parties) if is_removed(state, MemberName(it))]
+        gone = [
+            member
+            for member in map(_member_in, needed.parties)
+            if is_removed(state, MemberName(member))
+        ]
         if len(needed.parties) - len(gone) >= needed.required or not guard.shows_twin(needed.path):
             raise
         vote = "a vote under protocol 3 must release its sign-offs (docs/operations/governance.md)"
@@ -374,7 +378,7 @@ KINDS: Final = (
         apply=put_sign_off,
         work=320,
         disclose=_disclose_put_sign_off,
-        protocol=lambda it: protocol_of(it.sign_off.parties, it.sign_off.permissions),
+        protocol=lambda put: protocol_of(put.sign_off.parties, put.sign_off.permissions),
     ),
     TwinOperationKind(
         message=operation_pb2.DeleteSignOff,

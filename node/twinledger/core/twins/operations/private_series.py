@@ -185,7 +185,11 @@ class _Edit:
         self.require_signed(Permission.ADMINISTER, series)
 
     def require_parties(self, series: str, must_sign: Callable[[str], bool]) -> None:
-        rules = {it: rule for rule, each in self.readings.get(series, {}).items() for it in each}
+        rules = {
+            party: rule
+            for rule, parties in self.readings.get(series, {}).items()
+            for party in parties
+        }
         if needed := tuple(sorted(filter(must_sign, rules))):
             is_visible = self.guard.shows_twin(series_leaf_key(series))
             rule = rules[needed[0]] if is_visible else "a rule"
@@ -232,7 +236,11 @@ def bind(state: StateDraft, message: BindSeries, context: Context) -> Event:
     changed = [
         name
         for name, series in edit.before.items()
-        if not (series and (it := series.current) and (it.standing_readers, it.keep_days) == wanted)
+        if not (
+            series
+            and (binding := series.current)
+            and (binding.standing_readers, binding.keep_days) == wanted
+        )
     ]
     default = defaults.charged_default(state, twin, context.budget)
     if not context.rebuilding:
@@ -264,7 +272,6 @@ def _add_bindings(edit: _Edit, changed: list[str], message: BindSeries) -> None:
     context = edit.context
     listed = [*edit.private.series]
     has_ended = False
-    terms = (edit.twin.owner, tuple(message.readers), message.keep_days)
     reopens = message.reopens
     for name in changed:
         series = edit.before[name]
@@ -279,7 +286,14 @@ def _add_bindings(edit: _Edit, changed: list[str], message: BindSeries) -> None:
             ],
             default=0,
         )
-        new = SeriesBinding(*terms, from_us, CALENDAR_END_US, context.height)
+        new = SeriesBinding(
+            edit.twin.owner,
+            tuple(message.readers),
+            message.keep_days,
+            from_us,
+            CALENDAR_END_US,
+            context.height,
+        )
         added = legs.legs_of(edit.state, edit.twin, new, context)
         edit.store(name, len(listed) if series is None else series.number, [*kept, *added])
         for binding in added:
@@ -306,7 +320,7 @@ def _check_changed(
     if not is_open or not _is_within(edit, *_OPEN_ROOM) or (default and not is_default):
         edit.require_managed(changed)
     elif not is_default:
-        edit.require_managed([each for each in changed if not _is_open(edit, each, readers)])
+        edit.require_managed([name for name in changed if not _is_open(edit, name, readers)])
     edit.require_signed(Permission.WRITE, changed)
     for name in changed:
         if name in edit.readings:
@@ -485,7 +499,7 @@ def unshare(state: StateDraft, message: UnshareSeries, context: Context) -> Even
             losses.update(own)
             if not gone:
                 continue
-            removed = (*binding.removed, *[(each, height) for each in sorted(gone)])
+            removed = (*binding.removed, *[(reader, height) for reader in sorted(gone)])
             after[position] = replace(kept, closed=binding.closed or height, removed=removed)
             room = 2 * BINDINGS_MAX if binding.sold else most
             if binding.custodian and binding.ended:  # or a box's old legs would take all the room
@@ -498,14 +512,16 @@ def unshare(state: StateDraft, message: UnshareSeries, context: Context) -> Even
     return _end_restricting(edit, owner, changed, EventKind.SERIES_UNSHARED)
 
 
-def _successor(edit: _Edit, it: SeriesBinding, readers: tuple[str, ...]) -> list[SeriesBinding]:
+def _successor(
+    edit: _Edit, binding: SeriesBinding, readers: tuple[str, ...]
+) -> list[SeriesBinding]:
     """Returns the binding that takes a closed one's samples from now on, if there is room."""
-    collection = Collection(it.owner, readers, it.keep_days)
+    collection = Collection(binding.owner, readers, binding.keep_days)
     listed = edit.private.collections
-    if not it.sold and len(listed) >= 2 * COLLECTIONS_MAX and collection.id not in listed:
+    if not binding.sold and len(listed) >= 2 * COLLECTIONS_MAX and collection.id not in listed:
         return []
-    edit.use(collection, is_sold=it.sold > 0)
-    return [replace(it, readers=readers, begun=edit.context.height)]
+    edit.use(collection, is_sold=binding.sold > 0)
+    return [replace(binding, readers=readers, begun=edit.context.height)]
 
 
 def _check_losses(
@@ -515,7 +531,7 @@ def _check_losses(
     if not losses:
         raise LedgerError(Code.BAD_READERS, f"none of them is a reader of {edit.part(name)}")
     losers = set[str]()
-    parties = {party for each in edit.readings.get(name, {}).values() for party in each}
+    parties = {party for of_rule in edit.readings.get(name, {}).values() for party in of_rule}
     for before, after in losses:
         if EVERY_MEMBER in after:
             detail = f"{edit.part(name)} is or was for all members; remove the reader all too"
@@ -526,7 +542,9 @@ def _check_losses(
         gone = {*before} - {*after}
         is_wide = EVERY_MEMBER in gone or any(map(is_custodian, gone))
         hit = parties if is_wide else parties & named_holders(gone)
-        losers.update(each for each in hit - losers if contracts.loses_reader(each, before, after))
+        losers.update(
+            party for party in hit - losers if contracts.loses_reader(party, before, after)
+        )
     edit.require_parties(name, losers.__contains__)
 
 
@@ -568,11 +586,11 @@ def set_private_model(state: StateDraft, message: SetPrivateModel, context: Cont
 
 def _work(message: _Named, authors: int) -> int:
     readers = len(getattr(message, "readers", ()))
-    each = [
+    costs = [
         changing.SERIES_WORK + readers + 5 * rules_work(series, authors)
         for series in message.series
     ]
-    return _READER_WORK * readers + sum(each)
+    return _READER_WORK * readers + sum(costs)
 
 
 def _disclose[Message: (BindSeries, UnshareSeries, EraseSeries)](

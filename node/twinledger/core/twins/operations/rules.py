@@ -106,7 +106,7 @@ def _read_offer(operation: rule_pb2.AddRule, definition: Definition, context: Co
 
 def _require_members(named: Iterable[str], context: Context) -> None:
     """Raises MEMBER_NOT_FOUND, or whoever joins under a mistyped name would be meant."""
-    members = {str(each.name) for each in context.agreed.members}
+    members = {str(member.name) for member in context.agreed.members}
     for member in named:
         if member not in members:
             raise LedgerError(Code.MEMBER_NOT_FOUND, excerpt(member))
@@ -211,10 +211,14 @@ def _end_acceptance(state: StateDraft, rule: str, member: str, context: Context)
     if acceptance.scope.startswith(FAMILY):
         context.budget.charge(_FAMILIES_WORK)
         families = binding.load_families(state, member).items()
-        binding.store_families(state, member, {it: of for it, of in families if it != name})
+        binding.store_families(
+            state,
+            member,
+            {rule_name: family for rule_name, family in families if rule_name != name},
+        )
     else:
         accepted = records.load_binding(state, member, acceptance.scope)
-        others = [each for each in accepted if each != name]
+        others = [accepted_name for accepted_name in accepted if accepted_name != name]
         records.store_binding(state, member, acceptance.scope, others)
     state.delete(records.acceptance_key(rule, member))
     return True
@@ -264,11 +268,19 @@ def end_rule(state: StateDraft, operation: rule_pb2.EndRule, context: Context) -
             detail = f"only an admin or a delegate of the owner of {twin.twin_id} may do this"
             raise LedgerError(Code.ACCESS_DENIED, detail)
         followed = binding.load_followed(state, twin.twin_id)
-        name = next((each for each in followed if each.startswith(f"{rule}@")), None)
+        name = next(
+            (followed_name for followed_name in followed if followed_name.startswith(f"{rule}@")),
+            None,
+        )
         if name is None:
             raise LedgerError(Code.RULE_NOT_FOLLOWING, f"{rule} and {twin.twin_id}")
         _require_consent(state, name, context, f"this ends {name} for {twin.twin_id}")
-        binding.store_followed(state, twin, [each for each in followed if each != name], context)
+        binding.store_followed(
+            state,
+            twin,
+            [followed_name for followed_name in followed if followed_name != name],
+            context,
+        )
         if name not in binding.accepted_versions(state, twin, context.budget):
             binding.forget(state, twin.twin_id, name)
     return store_update(state, twin, context, EventKind.RULE_ENDED)

@@ -170,9 +170,13 @@ def _guard_of(
     """Returns the guard of the binding that a key names, and the path of its series."""
     (height, time_us), named = block, bindings.find_binding(state, key)
     if named is not None:
-        twin_id, series, it = named
-        if it.collection == message.collection and it.begun <= message.as_of and not it.closed:
-            terms = terms_before(state, twin_id, it, height)
+        twin_id, series, binding = named
+        if (
+            binding.collection == message.collection
+            and binding.begun <= message.as_of
+            and not binding.closed
+        ):
+            terms = terms_before(state, twin_id, binding, height)
             access = load_access(terms, terms.twin, time_us)
             return Guard(terms.twin, access, authors, rebuilding=False), series_leaf_key(series)
     raise LedgerError(Code.SERIES_NOT_BOUND, "a key of the segment is not of its collection")
@@ -293,8 +297,16 @@ def seal(state: StateDraft, message: SealDay, context: Context) -> Event:
     author = context.authors[0]
     charge_capped(context, record_work(state, key))
     day = check_seal(state, message, author, context.time_us)
-    stated = (message.number, message.segments, message.digest, message.root, message.file)
-    added = Seal(*stated, author.identity, context.height, context.time_us)
+    added = Seal(
+        message.number,
+        message.segments,
+        message.digest,
+        message.root,
+        message.file,
+        author.identity,
+        context.height,
+        context.time_us,
+    )
     state.put(key, replace(day, seals=_kept([*day.seals, added])).encode())
     return _event(EventKind.DAY_SEALED, message)
 
@@ -313,7 +325,7 @@ def answer(state: StateDraft, message: AnswerSeal, context: Context) -> Event:
         detail = "only an admin or auditor of a collection's holder may answer its seal"
         raise LedgerError(Code.ACCESS_DENIED, detail)
     day = find_day(state, message.collection, message.day)
-    seals = {each.number: each for each in day.seals} if day else {}
+    seals = {seal.number: seal for seal in day.seals} if day else {}
     named = seals.get(message.number)
     if day is None or named is None or named.root != message.root:
         raise LedgerError(Code.BAD_SEAL, f"the day has no seal {message.number} with this root")
@@ -332,11 +344,11 @@ def answer(state: StateDraft, message: AnswerSeal, context: Context) -> Event:
 
 def _kept(seals: list[Seal]) -> tuple[Seal, ...]:
     """Returns the seals on which a member relies or which it disputes, and the last sealers'."""
-    confirmed = {member_of(name): it.number for it in seals for name in it.confirmed}
-    disputed = {member_of(name): it.number for it in seals for name in it.disputed}
-    sealed = sorted({it.sealer: it.number for it in seals}.values())[-_SEALERS_KEPT:]
+    confirmed = {member_of(name): seal.number for seal in seals for name in seal.confirmed}
+    disputed = {member_of(name): seal.number for seal in seals for name in seal.disputed}
+    sealed = sorted({seal.sealer: seal.number for seal in seals}.values())[-_SEALERS_KEPT:]
     numbers = {*confirmed.values(), *disputed.values(), *sealed}
-    return tuple(each for each in seals if each.number in numbers)
+    return tuple(seal for seal in seals if seal.number in numbers)
 
 
 def _kind[M: Message](

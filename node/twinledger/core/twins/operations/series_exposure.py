@@ -39,8 +39,8 @@ def with_asked(operations: Sequence[ParsedOperation]) -> Iterator[tuple[int, Par
     """Yields operations with their positions; in place of an approval, those that it asks for."""
     for index, operation in enumerate(operations):
         is_ask = operation.kind.message is AskApproval
-        for each in operation.value.operations if is_ask else (operation,):
-            yield index, each
+        for inner in operation.value.operations if is_ask else (operation,):
+            yield index, inner
 
 
 def sampled_series(operation: ParsedOperation) -> list[str]:

@@ -133,7 +133,7 @@ def read_batch(message: telemetry_pb2.Batch, series: PropertyPath, limits: Limit
     doubles = message.doubles
     ints = message.ints
     others = message.values
-    lengths = [each for each in [len(doubles), len(ints), len(others)] if each]
+    lengths = [length for length in [len(doubles), len(ints), len(others)] if length]
     if lengths != [len(times_us)]:
         columns = " and ".join(map(str, lengths)) or "no"
         raise LedgerError(Code.BAD_BATCH, f"{series} has {len(times_us)} times, {columns} values")
@@ -164,7 +164,7 @@ def _check_times(series: str, times_us: list[int]) -> None:
 
 def _checked_doubles(series: str, doubles: list[Any]) -> list[Any]:
     least, greatest = _DOUBLE_RANGE
-    if all(least <= each <= greatest for each in doubles):
+    if all(least <= double <= greatest for double in doubles):
         return doubles
     finite = list(map(math.isfinite, doubles))
     if not all(finite):

@@ -154,27 +154,33 @@ def narrowed(bindings: Sequence[SeriesBinding]) -> tuple[SeriesBinding, ...]:
     )
 
 
-def _narrowed(it: SeriesBinding, rest: Sequence[SeriesBinding]) -> SeriesBinding:
-    to_us, reach_us = it.to_us, it.reach_us
-    for later in (other for other in rest if other.begun >= it.closed):
-        if later.custodian != it.custodian and it.from_us <= later.from_us < later.to_us:
+def _narrowed(binding: SeriesBinding, rest: Sequence[SeriesBinding]) -> SeriesBinding:
+    to_us, reach_us = binding.to_us, binding.reach_us
+    for later in (other for other in rest if other.begun >= binding.closed):
+        if later.custodian != binding.custodian and binding.from_us <= later.from_us < later.to_us:
             to_us = min(to_us, later.from_us)
         if later.handed_us and later.begun <= later.ended:  # the time of a block from `closed` on
             reach_us = min(reach_us, later.handed_us)
-    return replace(it, to_us=to_us, handed_us=reach_us, ended=it.closed) if to_us < it.to_us else it
+    return (
+        replace(binding, to_us=to_us, handed_us=reach_us, ended=binding.closed)
+        if to_us < binding.to_us
+        else binding
+    )
 
 
-def reads_collection(caller: IdentityRecord, it: Collection | None) -> bool:
+def reads_collection(caller: IdentityRecord, collection: Collection | None) -> bool:
     """Returns whether an identity is among a collection's readers, who learn of each segment."""
-    widest = it and SeriesBinding(it.owner, it.readers, it.keep_days, 0, 0, 0)
+    widest = collection and SeriesBinding(
+        collection.owner, collection.readers, collection.keep_days, 0, 0, 0
+    )
     return bool(widest and widest.is_read_by(caller))
 
 
-def _binding_value(it: SeriesBinding) -> list[object]:
-    period = [it.from_us, it.to_us, it.begun, it.ended, it.closed]
-    ending = [[*map(list, it.removed)], it.erased, it.sold]
-    leg = [[*it.named], it.custodian, it.handed_us] if it.custodian else []
-    return [it.owner, [*it.readers], it.keep_days, *period, *ending, *leg]
+def _binding_value(binding: SeriesBinding) -> list[object]:
+    period = [binding.from_us, binding.to_us, binding.begun, binding.ended, binding.closed]
+    ending = [[*map(list, binding.removed)], binding.erased, binding.sold]
+    leg = [[*binding.named], binding.custodian, binding.handed_us] if binding.custodian else []
+    return [binding.owner, [*binding.readers], binding.keep_days, *period, *ending, *leg]
 
 
 def _read_binding(item: Any) -> SeriesBinding:
@@ -273,9 +279,16 @@ class PrivateTwin:
 
     def encode(self, salt: bytes) -> bytes:
         """Returns the canonical leaf."""
-        middle = (self.number, self.restricted, salt)
-        sold = (self.sold_series, self.sold_size)
-        return _TWIN_FORM.encode(self.changed, [*self.collections], *middle, [*self.series], *sold)
+        return _TWIN_FORM.encode(
+            self.changed,
+            [*self.collections],
+            self.number,
+            self.restricted,
+            salt,
+            [*self.series],
+            self.sold_series,
+            self.sold_size,
+        )
 
     @classmethod
     def decode(cls, raw: bytes) -> PrivateTwin:

@@ -40,7 +40,7 @@ def is_custodian(reader: str) -> bool:
 def is_holder(readers: Iterable[str], member: str) -> bool:
     """Returns whether a member has one of these readers. It may have left the consortium."""
     fixed = (reader for reader in readers if not is_custodian(reader))
-    return any(each == EVERY_MEMBER or member_of_reader(each) == member for each in fixed)
+    return any(reader == EVERY_MEMBER or member_of_reader(reader) == member for reader in fixed)
 
 
 def named_holders(readers: Iterable[str]) -> set[MemberName]:

@@ -35,7 +35,7 @@ def agreed_series(definition: Definition) -> list[tuple[str, str]]:
     """Returns the series that a rule with parties reads, each after its relationship if any."""
     if definition.second is None or not definition.second.terms.parties:
         return []
-    related = [related_path(each) for each in definition.paths if each.startswith(RELATED)]
+    related = [related_path(path) for path in definition.paths if path.startswith(RELATED)]
     paths = [*[("", watched_path) for watched_path in definition.watched_paths], *related]
     return sorted({(link, name) for link, path in paths for name in series_at([path])})
 
@@ -60,7 +60,7 @@ def loses_reader(member: str, before: Iterable[str], after: Collection[str]) -> 
     """Returns whether an identity of a member may be a reader before a change, and not after it."""
     if EVERY_MEMBER in after or f"member:{member}" in after:
         return False
-    missing = [each for each in before if each not in after]
+    missing = [reader for reader in before if reader not in after]
     return is_holder(missing, member) if CUSTODIAN in after else _may_hold(missing, member)
 
 

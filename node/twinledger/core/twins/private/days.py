@@ -56,9 +56,9 @@ class SegmentEntry:
     @property
     def details(self) -> bytes:
         """The part that a proof of a series outside its range does not show."""
-        it = self.origin
-        position = [it.height, it.index, it.block_time_us, it.transaction_id]
-        return encode([[*it.authors], *position, self.file, self.corrects])
+        origin = self.origin
+        position = [origin.height, origin.index, origin.block_time_us, origin.transaction_id]
+        return encode([[*origin.authors], *position, self.file, self.corrects])
 
     @property
     def link(self) -> bytes:

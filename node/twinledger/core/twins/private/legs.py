@@ -41,11 +41,11 @@ LEGS_WORK_MAX: Final = PAST_MAX * (_LEG_WORK + _READER_WORK * READERS_MAX)
 def resolved(named: Iterable[str], owner: str, custodian: str) -> tuple[str, ...]:
     """Returns the readers of one custodian's leg. The owner has only those that name it."""
     readers = set[str]()
-    for each in named:
-        if not is_custodian(each):
-            readers.add(each)
+    for reader in named:
+        if not is_custodian(reader):
+            readers.add(reader)
         elif custodian != owner:
-            readers.add(f"member:{custodian}{each.removeprefix(CUSTODIAN)}")
+            readers.add(f"member:{custodian}{reader.removeprefix(CUSTODIAN)}")
     return tuple(sorted(readers))
 
 
@@ -62,8 +62,10 @@ def legs_left(series: PrivateSeries, every: Iterable[PrivateSeries]) -> int | No
     return max(min(BINDINGS_MAX - len(series.bindings), _COLLECTIONS_MAX - len(collections)), 0)
 
 
-def _leg(it: SeriesBinding, custodian: str) -> SeriesBinding:
-    return replace(it, readers=resolved(it.named, it.owner, custodian), custodian=custodian)
+def _leg(binding: SeriesBinding, custodian: str) -> SeriesBinding:
+    return replace(
+        binding, readers=resolved(binding.named, binding.owner, custodian), custodian=custodian
+    )
 
 
 def legs_of(
@@ -99,19 +101,26 @@ def legs_of(
     return [_leg(rest, custodian), *reversed(later)]
 
 
-def unshared(it: SeriesBinding, lost: frozenset[str]) -> tuple[tuple[str, ...], frozenset[str]]:
+def unshared(
+    binding: SeriesBinding, lost: frozenset[str]
+) -> tuple[tuple[str, ...], frozenset[str]]:
     """Returns a binding's `named` readers without some, and the present ones that it loses."""
-    named = tuple([each for each in it.named if each not in lost])
-    before, after = (resolved(each, it.owner, it.custodian) for each in (it.named, named))
-    gone = lost.union({*before} - {*after}).intersection(it.present_readers)
+    named = tuple([reader for reader in binding.named if reader not in lost])
+    before, after = (
+        resolved(readers, binding.owner, binding.custodian) for readers in (binding.named, named)
+    )
+    gone = lost.union({*before} - {*after}).intersection(binding.present_readers)
     return named if any(map(is_custodian, named)) else (), gone
 
 
-def losses(it: SeriesBinding, lost: frozenset[str]) -> Iterator[tuple[tuple[str, ...], ...]]:
+def losses(binding: SeriesBinding, lost: frozenset[str]) -> Iterator[tuple[tuple[str, ...], ...]]:
     """Yields each list of a binding's readers that an unsharing shortens, before and after it."""
-    for before, gone in ((it.present_readers, unshared(it, lost)[1]), (it.named, lost)):
-        if not it.erased and not gone.isdisjoint(before):
-            yield before, tuple([each for each in before if each not in gone])
+    for before, gone in (
+        (binding.present_readers, unshared(binding, lost)[1]),
+        (binding.named, lost),
+    ):
+        if not binding.erased and not gone.isdisjoint(before):
+            yield before, tuple([reader for reader in before if reader not in gone])
 
 
 def hand_over_series(
@@ -159,21 +168,27 @@ class _Cutting:
         """Cuts each binding that would give the giver a sample from after the hand-over."""
         after = [*series.bindings]
         has_room = tallies.private_bytes(self._state, self._twin_id) <= self._size_max
-        for position, it in enumerate(series.bindings):
-            if not it.named or it.closed or it.to_us <= max(it.from_us, self._entry.since_us):
+        for position, old_binding in enumerate(series.bindings):
+            if (
+                not old_binding.named
+                or old_binding.closed
+                or old_binding.to_us <= max(old_binding.from_us, self._entry.since_us)
+            ):
                 continue
-            if it.sold and not self._is_signed_by(it.custodian):  # or a buyer could take the leg
+            if old_binding.sold and not self._is_signed_by(
+                old_binding.custodian
+            ):  # or a buyer could take the leg
                 continue
-            after[position], parts = self._parts(it, self._entry.receiver)
+            after[position], parts = self._parts(old_binding, self._entry.receiver)
             if not (has_room and self._fits(after, parts, BINDINGS_MAX, _COLLECTIONS_MAX)):
-                readers = resolved(it.named, it.owner, it.owner)
+                readers = resolved(old_binding.named, old_binding.owner, old_binding.owner)
                 plain = replace(parts[-1], readers=readers, named=(), custodian="")
                 parts = [replace(plain, from_us=parts[0].from_us)]
             if self._fits(after, parts, changing.SOLD_BINDINGS_MAX, _ALL_COLLECTIONS_MAX):
                 after += parts
                 self._use(parts[-1])
-            if it.sold:
-                self.sold.add(it.collection)
+            if old_binding.sold:
+                self.sold.add(old_binding.collection)
         if after != [*series.bindings]:
             changed = PrivateSeries(series.name, series.number, tuple(after), self._entry.origin)
             changing.store_series(self._state, self._twin_id, changed, self._context)
@@ -182,17 +197,19 @@ class _Cutting:
         return self._entry.kind is CustodyKind.HAND_OVER and self._entry.giver == giver
 
     def _parts(
-        self, it: SeriesBinding, receiver: MemberName
+        self, binding: SeriesBinding, receiver: MemberName
     ) -> tuple[SeriesBinding, list[SeriesBinding]]:
         """Returns what becomes of a binding, and those that take its samples from now on."""
         height = self._context.height
-        cut_us = max(it.from_us, self._entry.since_us)
-        tail = _leg(replace(it, from_us=cut_us, begun=height, handed_us=0), receiver)
-        if not it.ended:
-            return replace(it, to_us=cut_us, ended=height, handed_us=self._context.time_us), [tail]
+        cut_us = max(binding.from_us, self._entry.since_us)
+        tail = _leg(replace(binding, from_us=cut_us, begun=height, handed_us=0), receiver)
+        if not binding.ended:
+            return replace(binding, to_us=cut_us, ended=height, handed_us=self._context.time_us), [
+                tail
+            ]
         # Moving its end again would change which of its segments count.
-        head = replace(it, to_us=cut_us, begun=height, handed_us=it.to_us)
-        return replace(it, closed=height), [head, tail] if it.from_us < cut_us else [tail]
+        head = replace(binding, to_us=cut_us, begun=height, handed_us=binding.to_us)
+        return replace(binding, closed=height), [head, tail] if binding.from_us < cut_us else [tail]
 
     def _fits(
         self, before: list[SeriesBinding], parts: list[SeriesBinding], most: int, collections: int
@@ -200,8 +217,10 @@ class _Cutting:
         is_new = not parts[-1].sold and parts[-1].collection not in self.listed
         return len(before) + len(parts) <= most and not (is_new and len(self.listed) >= collections)
 
-    def _use(self, it: SeriesBinding) -> None:
-        if not it.sold and it.collection not in self.listed:
-            self.listed.append(it.collection)
+    def _use(self, binding: SeriesBinding) -> None:
+        if not binding.sold and binding.collection not in self.listed:
+            self.listed.append(binding.collection)
         if not self._context.rebuilding:
-            changing.add_collection(self._state, Collection(it.owner, it.readers, it.keep_days))
+            changing.add_collection(
+                self._state, Collection(binding.owner, binding.readers, binding.keep_days)
+            )

@@ -65,4 +65,5 @@ def unreported(
     raw = state.get(key)
     if raw is not None and decode_unseen(raw) == digest:
         return None
-    return Unseen(key, digest, f"{unseen[0][1]} of {unseen[0][0]}")
+    first_twin_id, first_series, _ = unseen[0]
+    return Unseen(key, digest, f"{first_series} of {first_twin_id}")

@@ -32,7 +32,7 @@ def retentions_of(bindings: Iterable[SeriesBinding]) -> tuple[Retention, ...]:
 
 def retention_text(retentions: Sequence[Retention], time_text: Callable[[int], str]) -> str:
     """Returns words such as "for 30 days; for ever before TIME". They are empty if none expires."""
-    if not any(each.keep_days for each in retentions):
+    if not any(retention.keep_days for retention in retentions):
         return ""
     parts = []
     limit = ""

@@ -53,7 +53,7 @@ def families_key(member: str) -> bytes:
 def decode_families(raw: bytes) -> Mapping[str, str]:
     """Returns the model of each version in a member's record, or raises DATA_DAMAGED."""
     record = decode_leaf(raw)
-    if not isinstance(record, dict) or not all(type(each) is str for each in record.values()):
+    if not isinstance(record, dict) or not all(type(value) is str for value in record.values()):
         raise LedgerError(Code.DATA_DAMAGED, "the record of rules with subtypes")
     return {name: str(record[name]) for name in sorted(record, key=records.split_version_name)}
 
@@ -187,9 +187,9 @@ def store_followed(
 
 def with_followed(accepted: list[str], followed: list[str]) -> list[str]:
     """Returns the versions for a twin. One that followed it replaces any other of its rule."""
-    rules = {each.partition("@")[0] for each in followed}
-    kept = [each for each in accepted if each in followed or each.partition("@")[0] not in rules]
-    return kept + [each for each in followed if each not in accepted]
+    rules = {name.partition("@")[0] for name in followed}
+    kept = [name for name in accepted if name in followed or name.partition("@")[0] not in rules]
+    return kept + [name for name in followed if name not in accepted]
 
 
 def accepted_versions(
@@ -227,7 +227,7 @@ def binding_rules(state: StateView, twin: TwinRecord) -> list[str]:
     """Returns the versions that bind a twin, in the order in which they run."""
     if is_removed(state, twin.owner):
         return []
-    followed = [each for each in load_followed(state, twin.twin_id) if is_in_force(state, each)]
+    followed = [name for name in load_followed(state, twin.twin_id) if is_in_force(state, name)]
     accepted = [
         version for version in accepted_versions(state, twin) if is_in_force(state, version)
     ]
@@ -245,7 +245,7 @@ def _with_terms(state: StateView, twin: TwinRecord, budget: WorkBudget) -> dict[
             budget.charge(_TERMS_WORK)
             if is_in_force(state, name):
                 in_force[name] = terms
-    versions = with_followed(accepted, [each for each in followed if each in in_force])
+    versions = with_followed(accepted, [name for name in followed if name in in_force])
     return {name: in_force[name] for name in versions if name in in_force}
 
 

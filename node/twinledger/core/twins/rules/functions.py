@@ -90,7 +90,7 @@ def _function(
 
 _ALIKE: Final = ("bool", "int", "double", "string", "bytes", "timestamp", "duration")
 _ORDER: Final = ",".join(
-    [*(f"{each} {each} > bool" for each in _ALIKE), "int double > bool, double int > bool"]
+    [*(f"{kind} {kind} > bool" for kind in _ALIKE), "int double > bool, double int > bool"]
 )
 _EXTREME: Final = ",".join(
     ["list > any", *(f"{t} {t} > {t}" for t in _ALIKE), "int double > any, double int > any"]
@@ -184,7 +184,7 @@ _TABLE: Final = (
     _function("double()", "int > double, double > double, string > double, duration > double",
               "The nearest double to an int or a text. A duration gives seconds.",
               'double("1e3") gives 1000.0', conversions.to_double, 30),
-    _function("string()", ",".join(f"{each} > string" for each in _ALIKE),
+    _function("string()", ",".join(f"{kind} > string" for kind in _ALIKE),
               "Writes a value as text. Bytes must be UTF-8.",
               'string(2.5) + " bar" gives "2.5 bar"', conversions.to_string, 30),
     _function("bytes()", "string > bytes, bytes > bytes", "The UTF-8 bytes of a text.",

@@ -18,7 +18,7 @@ def accepted_versions(get: Lookup, rule: str, members: Iterable[str]) -> dict[st
 
 def listed_versions(head: RuleHead, accepted: Mapping[str, int], wanted: int) -> list[int]:
     """Returns the newest version, the binding ones, and `wanted` if it exists; descending."""
-    binding = [each for each in accepted.values() if each > head.withdrawn]
+    binding = [number for number in accepted.values() if number > head.withdrawn]
     numbers = {head.latest, wanted, *binding}
     return sorted((number for number in numbers if 1 <= number <= head.latest), reverse=True)
 

@@ -140,9 +140,12 @@ class Mend:
         model = model_of(self._state, self._twin)
         for detail in self._details:
             for step in self._steps(detail, span):
-                typing = detail.span or span, self._series, model
+                span_before = detail.span or span
                 previous, value = [
-                    decode_leaf(stored_value(raw, *typing)) if raw else MISSING for _, raw in step
+                    decode_leaf(stored_value(raw, span_before, self._series, model))
+                    if raw
+                    else MISSING
+                    for _, raw in step
                 ]
                 if not requirement.allows(previous, value):
                     return detail.changed_us[max(0, bisect(detail.changed_us, step[1][0]) - 1)]
@@ -163,9 +166,9 @@ class Mend:
         if not is_last and (not samples or samples[-1][0] <= times_us[-1]):
             samples += self._beside(hour, span.latest_us, detail)[1][:1]
         return [
-            (one, other)
-            for at, (one, other) in enumerate(pairwise(samples), _LAST_STEP)
-            if bisect_left(times_us, one[0]) < bisect(times_us, other[0])
+            (sample, other)
+            for at, (sample, other) in enumerate(pairwise(samples), _LAST_STEP)
+            if bisect_left(times_us, sample[0]) < bisect(times_us, other[0])
             or (is_last and at == len(samples))
         ]
 
@@ -186,7 +189,7 @@ class Mend:
         totals = find_totals(state, hour)
         if totals is not None and totals.numbers == totals.samples and totals.min == totals.max:
             return hour, [(hour.period.from_us, encode(totals.min))] * min(totals.samples, 2)
-        taken = [recount for each in self._details for recount in each.recounts]
+        taken = [recount for detail in self._details for recount in detail.recounts]
         stored = self._stored(hour, detail)
         return hour, self._outline(hour, taken + stored, may_renew=len(stored) > 0)
 
@@ -232,16 +235,16 @@ class Mend:
             totals = find_totals(self._state, month)
             time_us = month.period.to_us
             months += [totals] if totals is not None and totals.samples else []
-        if any(each.numbers < each.samples for each in months):
+        if any(month.numbers < month.samples for month in months):
             return False  # the rule may let it begin anew after a dropout
-        least = min(it.min for it in months)
-        greatest = max(it.max for it in months)
+        least = min(month.min for month in months)
+        greatest = max(month.max for month in months)
         near, far = (greatest, least) if new > old else (least, greatest)
         if not (new < far <= old or old <= far < new):
             return False
         is_whole = type(far) is int and type(new) is int
         adjacent = far + (1 if new > far else -1) if is_whole else nextafter(far, new)
-        return not any(requirement.allows(far, each) for each in (new, near, adjacent))
+        return not any(requirement.allows(far, value) for value in (new, near, adjacent))
 
     def _key(self, time_us: int, level: int) -> TotalsKey:
         return TotalsKey(self._twin.twin_id, self._series, periods_at(time_us)[level])

@@ -94,7 +94,7 @@ def unset(age: Age, rule: Definition) -> list[str]:
     ]
     paths = [rule.path] if age.is_superseded else []
     paths += [path for action in actions for path, _ in action.assignments]
-    return [each for each in paths if each.startswith(_DESIRED)]
+    return [path for path in paths if path.startswith(_DESIRED)]
 
 
 def debt_of(age: Age, rule: Definition) -> Debt:
@@ -113,9 +113,9 @@ def minds_age(rule: Definition, protocol: int) -> bool:
     return rule.path.startswith(_DESIRED) or any(commands(action) for action in rule.actions)
 
 
-def lesser(one: Debt, other: Debt) -> Debt:
+def lesser(debt: Debt, other: Debt) -> Debt:
     """Returns what both of two debts owe."""
-    return Debt(min(one.unsent_us, other.unsent_us), one.is_unset and other.is_unset)
+    return Debt(min(debt.unsent_us, other.unsent_us), debt.is_unset and other.is_unset)
 
 
 def commands(action: Action) -> bool:

@@ -96,7 +96,7 @@ def equal(left: Any, right: Any) -> bool:
 def is_in(item: object, container: object) -> object:
     """Returns whether a list has an equal item, or a map such a key."""
     if isinstance(container, list):
-        return any(equal(item, each) for each in container)
+        return any(equal(item, element) for element in container)
     if isinstance(container, dict):
         return isinstance(item, str) and item in container
     return WRONG_TYPES

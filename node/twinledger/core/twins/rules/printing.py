@@ -70,18 +70,9 @@ def print_rule(definition: RuleDefinition, *, with_edition: bool = True) -> str:
     else:
         lines.append(f"for model {legible_quote(definition.model)}")
     if definition.HasField("second"):
-        second = definition.second
-        lines[-1] += " and subtypes" * second.subtypes
-        lines.append("edition 2")
-        lines += ["follows the twin"] * second.follows
-        if second.parties:
-            parties = [
-                party if is_name(party) else legible_quote(party) for party in second.parties
-            ]
-            lines.append(f"ends only with {', '.join(parties)}")
-        if second.protects or second.parties:
-            lines.append(f"protects {print_protected(second.protects)}")
-        lines += ["writes without a grant"] * second.writes_without_grant
+        if definition.second.subtypes:
+            lines[-1] += " and subtypes"
+        lines += _second_edition_lines(definition)
     elif with_edition:
         lines.append("edition 1")
     if definition.HasField("require"):
@@ -97,22 +88,39 @@ def print_rule(definition: RuleDefinition, *, with_edition: bool = True) -> str:
     return "\n".join(lines)
 
 
+def _second_edition_lines(definition: RuleDefinition) -> list[str]:
+    """Returns the lines that only a rule of the second edition has, from `edition 2` on."""
+    second = definition.second
+    lines = ["edition 2"]
+    if second.follows:
+        lines.append("follows the twin")
+    if second.parties:
+        parties = [party if is_name(party) else legible_quote(party) for party in second.parties]
+        lines.append(f"ends only with {', '.join(parties)}")
+    if second.protects or second.parties:
+        lines.append(f"protects {print_protected(second.protects)}")
+    if second.writes_without_grant:
+        lines.append("writes without a grant")
+    return lines
+
+
 def print_protected(words: Sequence[str]) -> str:
     """Returns the words after `protects`."""
     unknown = [legible_quote(word) for word in words if word not in PROTECTABLE]
-    return ", ".join([*[each for each in PROTECTABLE if each in words], *unknown]) or NOTHING
+    return ", ".join([*[word for word in PROTECTABLE if word in words], *unknown]) or NOTHING
 
 
 def print_condition(when: When) -> str:
     """Returns the condition of a `when` with its silences and its duration, on one line."""
-    parts = [f"silent({_twin_path(each)})" for each in when.silent]
+    parts = [f"silent({_twin_path(path)})" for path in when.silent]
     condition = when.condition
     if not parts:
         parts.append(print_expression(condition))
     elif not condition.literal.bool_value:
         parts.append(_operand(condition, _AND, 0))
     duration = f" for {print_duration(when.duration_us)}" if when.duration_us else ""
-    return " && ".join(parts) + duration + " in total" * when.in_total
+    in_total = " in total" if when.in_total else ""
+    return " && ".join(parts) + duration + in_total
 
 
 def print_action(action: RuleAction) -> str:
@@ -183,7 +191,8 @@ def print_read(path: str) -> str:
 
 def _assignments(assignments: Iterable[Assignment]) -> str:
     return ", ".join(
-        f"{_twin_path(each.path)} = {print_expression(each.value)}" for each in assignments
+        f"{_twin_path(assignment.path)} = {print_expression(assignment.value)}"
+        for assignment in assignments
     )
 
 

@@ -164,8 +164,17 @@ class FanOut:
     def encode(self, salt: bytes) -> bytes:
         """Returns the canonical leaf."""
         values: list[CanonicalValue] = [*self.values]
-        progress = (self.cursor, self.done, self.failed, self.finished)
-        return _FAN_OUT.encode(*progress, salt, self.time_us, self.total, values, self.version)
+        return _FAN_OUT.encode(
+            self.cursor,
+            self.done,
+            self.failed,
+            self.finished,
+            salt,
+            self.time_us,
+            self.total,
+            values,
+            self.version,
+        )
 
     @staticmethod
     def decode(raw: bytes) -> FanOut:

@@ -69,8 +69,17 @@ class Contract:
         )
         granted = definition.protectable(RESULTS) if second.writes_without_grant else ()
         lasting = definition.protectable(READINGS) if alarms else readings
-        paths = readings, settings, results, alarms, granted, lasting
-        return Contract(version, second.terms, second.protects, *paths)
+        return Contract(
+            version,
+            second.terms,
+            second.protects,
+            readings,
+            settings,
+            results,
+            alarms,
+            granted,
+            lasting,
+        )
 
     def is_author(self, identity: str) -> bool:
         """Returns whether an author is any version of its rule."""
@@ -154,7 +163,7 @@ class Protection:
         self._state, self._twin_id = state, twin.twin_id
         followed = binding.load_followed(state, twin.twin_id)
         accepted = binding.accepted_versions(state, twin, budget)
-        kept = [each for each in followed if binding.is_in_force(state, each)]
+        kept = [name for name in followed if binding.is_in_force(state, name)]
         stored = {
             version: raw
             for version in binding.with_followed(accepted, kept)
@@ -166,7 +175,7 @@ class Protection:
             budget.charge(_VERSION_WORK * (1 + len(followed) + len(accepted)))
             for size in map(len, stored.values()):
                 budget.charge(_CONTRACT_WORK + size // 2 + paths * (size // _PATH_BYTES_PER_WORK))
-        self.contracts = [*filter(None, (contract_in(*each) for each in stored.items()))]
+        self.contracts = [*filter(None, (contract_in(name, raw) for name, raw in stored.items()))]
 
     def granted(self, author: str, access: Access, paths: Sequence[str]) -> frozenset[str]:
         """Returns those of some properties that an author writes without a grant."""
@@ -178,7 +187,9 @@ class Protection:
     def to_change(self, path: str, author: str, *, deletes: bool = False) -> Iterator[Objection]:
         """To setting, incrementing or deleting a property, or to making it private."""
         for other in self._others(author):
-            written = [it for it in (*other.results, *other.granted) if it != path]
+            written = [
+                other_path for other_path in (*other.results, *other.granted) if other_path != path
+            ]
             if setting := _first_near(path, other.settings):
                 yield self._objection(other, setting, "changes it")
             elif path in other.results and self._has_set(other, path):
@@ -229,7 +240,14 @@ class Protection:
     def to_sign_off(self, sign_off: SignOff) -> Iterator[Objection]:
         """To a sign-off that would stop a write without a grant."""
         for other in self._others(""):
-            if path := next((it for it in other.granted if hinders_grant(sign_off, it)), ""):
+            if path := next(
+                (
+                    granted_path
+                    for granted_path in other.granted
+                    if hinders_grant(sign_off, granted_path)
+                ),
+                "",
+            ):
                 yield self._objection(other, path, "stops the rule from writing it")
 
     def _others(self, author: str) -> list[Contract]:
@@ -245,7 +263,7 @@ class Protection:
 
 
 def _first_near(path: str, paths: Iterable[str]) -> str:
-    return next((each for each in paths if overlap(path, each)), "")
+    return next((other_path for other_path in paths if overlap(path, other_path)), "")
 
 
 def protection_of(

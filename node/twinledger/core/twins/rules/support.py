@@ -114,19 +114,26 @@ def find_support(
     search.run(rule)
     candidates = _without_heartbeats(rule, search.candidates)
     direct = [reading for _, role, reading in candidates if not role.is_indirect]
-    if begins and search.reads_now and not any(each.is_changed for each in direct):
+    if begins and search.reads_now and not any(reading.is_changed for reading in direct):
         return Reading(now_us, now_us)
     # Of those that need each other, the last has made the condition true, or has confirmed it.
-    seen_us = max([each.heard_us for each in direct], default=0)
+    seen_us = max([reading.heard_us for reading in direct], default=0)
     second = rule.second
     is_delayed = second is not None and second.is_timed and not second.is_restless
     looks_late = is_delayed or search.follows_when
     counted = [
-        _indirect(path, it) if role.is_indirect else it
-        for path, role, it in candidates
-        if not role.is_joint or it.heard_us >= seen_us or (role.is_indirect and looks_late)
+        _indirect(path, reading) if role.is_indirect else reading
+        for path, role, reading in candidates
+        if not role.is_joint or reading.heard_us >= seen_us or (role.is_indirect and looks_late)
     ]
-    counted.sort(key=lambda it: (it.age_us, -it.time_us, it.is_superseded, it.is_stale))
+    counted.sort(
+        key=lambda reading: (
+            reading.age_us,
+            -reading.time_us,
+            reading.is_superseded,
+            reading.is_stale,
+        )
+    )
     return counted[0] if counted else None
 
 
@@ -140,7 +147,9 @@ def _without_heartbeats(
     rule: Definition, candidates: list[tuple[str, _Role, Reading]]
 ) -> list[tuple[str, _Role, Reading]]:
     """Drops the properties that would make an old sample news by being written again and again."""
-    ages_us = [it.age_us for path, role, it in candidates if role.is_joint and _is_series(path)]
+    ages_us = [
+        reading.age_us for path, role, reading in candidates if role.is_joint and _is_series(path)
+    ]
     if not old_data.unsent(old_data.Age(max(ages_us, default=0)), rule):
         return candidates
     return [
@@ -187,11 +196,13 @@ class _Search:
                 [_Part(argument, truth, prefix, joint) for argument in node.arguments]
             )
         elif truth is not None and node.case == (OR if truth else AND):
-            for each in node.arguments:
-                if any(path.startswith(BEFORE) for path in each.paths):  # no step is true at rest
-                    self._parts.append(_Part(each, truth, prefix, joint))
-                elif self._truth(each, prefix) is truth:
-                    self._parts.append(_Part(each, truth, prefix, role))
+            for operand in node.arguments:
+                if any(
+                    path.startswith(BEFORE) for path in operand.paths
+                ):  # no step is true at rest
+                    self._parts.append(_Part(operand, truth, prefix, joint))
+                elif self._truth(operand, prefix) is truth:
+                    self._parts.append(_Part(operand, truth, prefix, role))
         else:
             self.reads_now = self.reads_now or node.reads_now
             paths = _paths(node, prefix)
@@ -233,14 +244,17 @@ class _Search:
         own = _own_path(path)
         expression = writer.expression
         foreign = [
-            it for action in writer.actions if action.relationship for it, _ in action.assignments
+            path
+            for action in writer.actions
+            if action.relationship
+            for path, _ in action.assignments
         ]
         return not (
-            any(overlap(own, each) for each in foreign)
+            any(overlap(own, foreign_path) for foreign_path in foreign)
             or expression.reads_now
             or (writer.second is not None and len(writer.second.silent) > 0)
-            or (prefix != "" and any(each.startswith(RELATED) for each in expression.paths))
-        ) and all(self._twin.may_follow(each) for each in _paths(expression, prefix))
+            or (prefix != "" and any(path.startswith(RELATED) for path in expression.paths))
+        ) and all(self._twin.may_follow(path) for path in _paths(expression, prefix))
 
     def _truth(self, node: Node, prefix: str) -> bool | None:
         read = at_rest(self._reader(prefix), self._budget)

@@ -57,8 +57,16 @@ def read_definition(message: rule_pb2.RuleDefinition) -> Definition:
         return rule
     second = _read_second(message, rule)
     scope = FAMILY + message.model if message.second.subtypes else rule.scope
-    fields = (rule.expression, rule.path, rule.dead_time_us, rule.actions)
-    definition = Definition(rule.name, scope, rule.kind, *fields, second)
+    definition = Definition(
+        rule.name,
+        scope,
+        rule.kind,
+        rule.expression,
+        rule.path,
+        rule.dead_time_us,
+        rule.actions,
+        second,
+    )
     _check_protection(definition, second)
     return definition
 
@@ -83,7 +91,7 @@ def _read_second(message: rule_pb2.RuleDefinition, rule: Definition) -> Edition2
     _check(len(edition.parties) <= PARTIES_MAX, f"it has more than {PARTIES_MAX} parties")
     _check(len(when.silent) <= SILENT_MAX, f"it waits for more than {SILENT_MAX} silent values")
     parties = tuple([str(names.member(party)) for party in edition.parties])
-    silent = tuple([checked_own_path(each) for each in when.silent])
+    silent = tuple([checked_own_path(path) for path in when.silent])
     _check(_ascends(parties) and _ascends(silent), "a list is not distinct and ascending")
     days = DURATION_US_MAX // DAY_US
     _check(0 <= when.duration_us <= DURATION_US_MAX, f"a duration is from 0 to {days:,} days")
@@ -122,15 +130,17 @@ def _read_second(message: rule_pb2.RuleDefinition, rule: Definition) -> Edition2
 def _check_protection(rule: Definition, second: Edition2Clauses) -> None:
     """Refuses a line that would promise more than it holds: it ends at the rule's own twin."""
     words = second.protects
-    is_known = all(each in PROTECTABLE for each in words) and _ascends(words)
+    is_known = all(word in PROTECTABLE for word in words) and _ascends(words)
     _check(is_known, f"it protects some of {', '.join(sorted(PROTECTABLE))}, in that order")
     has_parties = not words or len(second.terms.parties) > 0
     _check(has_parties, 'only parties can protect something; add "ends only with MEMBER"')
-    for each in (
+    for relationship, far_path in (
         [related_path(path) for path in rule.paths if path.startswith(RELATED)] if words else []
     ):
-        word = READINGS if each[1].startswith("telemetry/") else SETTINGS
-        _check(word not in words, f"it cannot protect the {word} of the twin related by {each[0]}")
+        word = READINGS if far_path.startswith("telemetry/") else SETTINGS
+        _check(
+            word not in words, f"it cannot protect the {word} of the twin related by {relationship}"
+        )
     for action in rule.actions:
         is_own = action.kind is not ActionKind.SET or not action.relationship
         fault = f"it cannot protect its {RESULTS} on the twin related by {action.relationship}"
@@ -158,7 +168,7 @@ def _read_first(message: rule_pb2.RuleDefinition) -> Definition:
         return Definition(name, scope, RuleKind.REQUIRE, read_expression(message.require))
     if kind == "derive":
         path, value = _read_assignment(message.derive)
-        circular = any(overlap(path, each) for each in value.paths)
+        circular = any(overlap(path, read_path) for read_path in value.paths)
         _check(not circular, f"{path} cannot be derived from itself")
         return Definition(name, scope, RuleKind.DERIVE, value, path)
     _check(kind == "when", "it is neither require, nor derive, nor when")

@@ -142,7 +142,12 @@ class Corrector:
     @property
     def pending(self) -> list[int]:
         """The positions of the changes that have not found their sample, ascending."""
-        return sorted(at for alike in self._waiting.values() for it in alike.values() for at in it)
+        return sorted(
+            at
+            for alike in self._waiting.values()
+            for positions in alike.values()
+            for at in positions
+        )
 
     def apply(self, times_us: list[int], values: list[Any]) -> tuple[list[int], list[Any]]:
         """Returns the next samples as they are after the correction; the lists are not changed."""

@@ -113,7 +113,7 @@ class Recording:
             if model is not None:
                 values = list(map(model.series_type(name).conform, signed))
             elif series.takes_doubles_for(signed[0]):
-                values = [numbers.double_if_equal(each) for each in signed]
+                values = [numbers.double_if_equal(signed_value) for signed_value in signed]
             series.add(times_us, values[-1], (self._source, self._position, self._observed_at_us))
             records[keys[4 * number]] = series
             for period in range(1, 4):

@@ -155,7 +155,7 @@ def _with_samples(totals: PeriodRecord, times_us: list[int], values: list[Any]) 
 
 def _encode_outline(samples: list[tuple[int, Any]], changes: Sequence[SampleChange]) -> bytes:
     """Returns the outline of some samples, which keep the order of recording within one time."""
-    samples = sorted(samples, key=lambda each: each[0])
+    samples = sorted(samples, key=lambda sample: sample[0])
     times_us = [time_us for time_us, _ in samples]
     count = len(samples)
     kept = {0, count - 2, count - 1}

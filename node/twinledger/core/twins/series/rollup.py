@@ -82,4 +82,4 @@ def parts_of(period: Period) -> list[Period]:
     level = _DAY if periods_at(period.from_us)[_MONTH] == period else _HOUR
     first = periods_at(period.from_us)[level]
     step_us = first.to_us - first.from_us
-    return [periods_at(each)[level] for each in range(period.from_us, period.to_us, step_us)]
+    return [periods_at(time_us)[level] for time_us in range(period.from_us, period.to_us, step_us)]

@@ -63,8 +63,8 @@ class KnownPublic:
         for twin_id, paths in more.paths.items():
             self.paths.setdefault(twin_id, set()).update(paths)
 
-    def executed(self, execution: Execution) -> bool:
-        """Forgets the twins of which a block may have left less public; returns whether any."""
+    def invalidate(self, execution: Execution) -> bool:
+        """Forgets the twins whose public paths a block may have reduced. Returns True if any."""
         keys = [key for key in execution.tallies if key.startswith(_PRIVATE_TALLIES)]
         if None in execution.writes.values():
             deleted = (key for key, value in execution.writes.items() if value is None)

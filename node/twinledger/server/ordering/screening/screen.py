@@ -179,18 +179,25 @@ class Screening:
 
     def add_to_pool(self, transaction: Transaction, account: Account, reserved: int = 0) -> None:
         """Adds a transaction that has passed all other checks, or raises POOL_FULL for now."""
-        series, it = self._series, transaction
-        if series.is_on and series.follows_own_change(it):
+        series = self._series
+        if series.is_on and series.follows_own_change(transaction):
             raise _too_early()
-        self.pool.add(it.id, it.raw, it.expires_at_us, it.work, account, reserved)
-        self._creations.note(it)
+        self.pool.add(
+            transaction.id,
+            transaction.raw,
+            transaction.expires_at_us,
+            transaction.work,
+            account,
+            reserved,
+        )
+        self._creations.note(transaction)
         if series.is_on:
-            series.pooled(it)
+            series.pooled(transaction)
 
     def executed(self, execution: Execution) -> None:
         """Takes note of a stored block."""
         self.replica.unexecuted_puts.executed(execution.header.height)
-        if self._known.executed(execution):
+        if self._known.invalidate(execution):
             self.progress = self.progress._replace(blocks=self.progress.blocks + 1)
         if self._series.executed(execution):
             # What waits was screened before this block. A follower leaves that to the leader, or

@@ -104,9 +104,9 @@ class LatestSearch:
         return self._response
 
     def _is_pending(self, slot: int, day: int) -> bool:
-        (answer, it), end_us = self._slots[slot], (day + 1) * DAY_US
-        known_us = max(self._best[answer.series].time_us, answer.before_us - 1, it.from_us)
-        return known_us < end_us and day * DAY_US <= it.reach_us + SAMPLE_LEAD_US_MAX
+        (answer, binding), end_us = self._slots[slot], (day + 1) * DAY_US
+        known_us = max(self._best[answer.series].time_us, answer.before_us - 1, binding.from_us)
+        return known_us < end_us and day * DAY_US <= binding.reach_us + SAMPLE_LEAD_US_MAX
 
     def _search_day(self, name: str, day: int, slots: list[int]) -> None:
         record = find_day(self._state, name, day)

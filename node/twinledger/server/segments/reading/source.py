@@ -7,6 +7,7 @@ unshared or has expired, although a file may still hold it.
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
+from operator import itemgetter
 from typing import Final
 
 from twinledger.core.ledger.canonical import INT_MAX
@@ -146,6 +147,6 @@ class SeriesReads:
             result = await self.threads.run(caller.sender, on_state)
             if not lacking:
                 return result
-        days = sorted(lacking, key=lambda pair: pair[1])[-_OBTAINED_DAYS_MAX:]
+        days = sorted(lacking, key=itemgetter(1))[-_OBTAINED_DAYS_MAX:]
         await asyncio.gather(*(self.segments.obtain(*pair) for pair in days))
         return await self.threads.run(caller.sender, on_state)

@@ -110,7 +110,9 @@ def index_changes(key: bytes, previous: bytes | None, value: bytes | None) -> li
         # A batch is written in order, so a key that both values have stays.
         for record, entry in ((previous, None), (value, b"")):
             if record is not None:
-                changes += [(index_key(index, each), entry) for each in index.keys(key, record)]
+                changes += [
+                    (index_key(index, record_key), entry) for record_key in index.keys(key, record)
+                ]
     return changes
 
 
@@ -159,7 +161,7 @@ def changes_of(execution: Execution) -> list[Change]:
     if CONSORTIUM_KEY in writes:
         changes.append((consortium_key(height), writes[CONSORTIUM_KEY]))
     changes += tally_changes(execution.tallies)
-    ids = {each.transaction_index: each.transaction_id for each in execution.consumed}
+    ids = {consumed.transaction_index: consumed.transaction_id for consumed in execution.consumed}
     changes += [(transaction_key(ids[index]), _LOCATION.pack(height, index)) for index in ids]
     listed: list[bytes] = []
     at_height = _HEIGHT.pack(height)

@@ -325,8 +325,8 @@ def _read(path: Path) -> bytes | None:
     return None
 
 
-def _is_shorter(one: Folders, other: Folders, name: Path) -> bool:
-    return _stamp(one.content / name)[0] < _stamp(other.content / name)[0]
+def _is_shorter(folders: Folders, other: Folders, name: Path) -> bool:
+    return _stamp(folders.content / name)[0] < _stamp(other.content / name)[0]
 
 
 def _stamp(path: Path) -> tuple[int, int]:

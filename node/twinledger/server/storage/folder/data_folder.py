@@ -15,6 +15,7 @@
     chain/            blocks and state, derived from the log
     heads/            certificates, and the heads that other witnesses signed
     head.mark         the newest head this node signed, and its right to sign
+    head.next         a new witness key and its right to sign; only during a rotation
     snapshots/        whole states of the chain, from which other nodes catch up
     chain.new/, installing  only while a snapshot replaces log and chain
     format-N.new/     only while the folder is migrated to format N

@@ -326,7 +326,7 @@ class SnapshotFolder:
                 snapshot.path.rename(path)
                 sync_directory(self._path)
             whole = self.whole()
-            sound = [each for each in whole if not paths.exists(each / _DAMAGED)]
+            sound = [path for path in whole if not paths.exists(path / _DAMAGED)]
             for old in whole:
                 if old not in sound[-KEPT:] and (keep is None or old != keep.path):
                     shutil.rmtree(old)

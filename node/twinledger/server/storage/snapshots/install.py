@@ -285,7 +285,8 @@ class _Installation:
             reasons = (
                 (refusal.index, refusal.failed_operation) for refusal in decode_refusals(refusals)
             )
-            refused = [each[0] for each in reasons if each not in fired]  # those left something out
+            # A rule that fired has a reason only because it left something out.
+            refused = [index for index, at in reasons if (index, at) not in fired]
             if refused != failures[: len(refused)]:
                 raise snapshot_invalid(
                     f"the refusals of height {expected} do not match its receipts"

@@ -97,7 +97,8 @@ def complete_book(
     height = chain.applied_height or 0
     if (
         not offered
-        and sum(each <= height for each in recorded) == load_consortium(chain).set_number
+        and sum(recorded_height <= height for recorded_height in recorded)
+        == load_consortium(chain).set_number
     ):
         return  # the case at almost every start, and there may be many changes
     for change in set_changes(chain):
