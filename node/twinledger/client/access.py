@@ -184,12 +184,14 @@ class AccessControl:
         has_any = Feature.FLEET_RIGHTS.is_in(agreed.protocol_in_force)
         rules = await self._reads.fleet_rules(owner, timeout_seconds) if has_any else ()
         wanted = set[str]()
-        for each in (await self._writer.planner.resolver.names([model], member="")).matching(model):
-            wanted.add(fleet_name(each))
-            if each != fleet_name(each):
-                records = await resolve(self._reads, each, timeout_seconds)
+        for model_id in (await self._writer.planner.resolver.names([model], member="")).matching(
+            model
+        ):
+            wanted.add(fleet_name(model_id))
+            if model_id != fleet_name(model_id):
+                records = await resolve(self._reads, model_id, timeout_seconds)
                 models = {key: record.model for key, record in records.items()}
-                wanted |= Rulebook({}, models).fleet_names(each)
+                wanted |= Rulebook({}, models).fleet_names(model_id)
         return tuple(rule for rule in rules if not model or rule.model in wanted)
 
     async def sign_off(

@@ -331,7 +331,9 @@ async def _attach(
     )
     name = f"{custody.earlier + 1}/{message.receiver}/photo{suffix[:_SUFFIX_LENGTH_MAX]}"
     message.photo = f"{CUSTODY_FILES}/{name}".removeprefix(f"{FILE}/")
-    readers = sorted({f"member:{it}" for it in (custody.owner, message.giver, message.receiver)})
+    readers = sorted(
+        {f"member:{member}" for member in (custody.owner, message.giver, message.receiver)}
+    )
     receipt = await Contents(session, writer, reads, Opener(session)).attach(
         message.twin_id, photo, name=message.photo, readers=readers, timeout_seconds=seconds
     )

@@ -88,7 +88,7 @@ class Migration:
         seconds: float | None,
     ) -> "Migration":
         """Takes the twin and the changes from an update. `unrelate` has each NAME/TARGET."""
-        ends = (each.partition("/") for each in unrelate)
+        ends = (text.partition("/") for text in unrelate)
         links = [(escape_relationship(name), escape_twin_id(target)) for name, _, target in ends]
         twin_id, changes = update.update_twin.twin_id, update.update_twin.changes
         return cls(writer, twin_id, model, changes, links, seconds)
@@ -149,7 +149,9 @@ class Migration:
         with suppress_codes(Code.MODEL_NOT_FOUND):  # the ledger rejects that
             if self.changes and (model := await self._model_after(self.twin_id)):
                 migration = fitted(migration, model)
-        removals = [operations.unrelate(self.twin_id, *each) for each in self.unrelate]
+        removals = [
+            operations.unrelate(self.twin_id, *relationship) for relationship in self.unrelate
+        ]
         transaction = reshaped([*removals, migration], self.twin_id, twin)
         message = transaction[-1].migrate_twin
         values = self._values_after(twin, message.changes)
@@ -163,7 +165,7 @@ class Migration:
         self, twin: Twin, changes: Sequence[Change]
     ) -> dict[tuple[Section, str], PropertyValue]:
         values: dict[tuple[Section, str], PropertyValue]
-        values = {(each.section, each.path): each.value for each in twin.properties}
+        values = {(prop.section, prop.path): prop.value for prop in twin.properties}
         for change in map(ChangedProperty.from_message, changes):
             if change.action is Action.DELETE:
                 values.pop((change.section, change.path), None)
@@ -173,7 +175,7 @@ class Migration:
 
     def _relationships_after(self, twin: Twin) -> list[tuple[str, str]]:
         held = [(relationship.name, relationship.target_id) for relationship in twin.relationships]
-        return [each for each in held if each not in self.unrelate]
+        return [relationship for relationship in held if relationship not in self.unrelate]
 
     async def _misfits(self) -> list[Misfit]:
         """Returns all parts of the twin, as it is now, that would not fit after the changes."""
@@ -225,14 +227,21 @@ class Migration:
         old = await self.writer.planner.models.get(twin.model)
         if not (old and (new := await self._model_after(self.twin_id))):
             return {}
-        changed = tuple(f"{path_of(it)}/" for it in self.changes if not it.HasField("increment"))
+        changed = tuple(
+            f"{path_of(change)}/" for change in self.changes if not change.HasField("increment")
+        )
         kept: list[tuple[str, str, PropertyValue, str]] = [
-            (f"{each.section}/{each.path}", each.path, each.value, "set it")
-            for each in twin.properties
+            (f"{prop.section}/{prop.path}", prop.path, prop.value, "set it")
+            for prop in twin.properties
         ]
         kept += [
-            (f"telemetry/{each.name}", each.name, each.value, "rename the series in the new model")
-            for each in twin.series
+            (
+                f"telemetry/{series.name}",
+                series.name,
+                series.value,
+                "rename the series in the new model",
+            )
+            for series in twin.series
         ]
         kept += [
             (

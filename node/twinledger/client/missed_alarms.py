@@ -73,7 +73,9 @@ async def _versions(session: Session) -> list[Definition] | None:
     latest = {version.name: version.latest for version in page.versions}
     if page.next_after_name or sum(latest.values()) - len(known) > _EARLIER_VERSIONS_MAX:
         return None
-    for name, number in {(k, it + 1) for k in latest for it in range(latest[k])} - known.keys():
+    for name, number in {
+        (k, index + 1) for k in latest for index in range(latest[k])
+    } - known.keys():
         earlier = await rule_page(session, None, ListRulesRequest(name=name, version=number), None)
         known |= {(version.name, version.version): version for version in earlier.versions}
     return [read_definition(record.definition) for record in known.values()]
@@ -110,8 +112,11 @@ def _may_meet(rule: Definition, update: TwinUpdate, shows_in_values: bool) -> bo
         return True
     written = [(f"telemetry/{name}", samples.values) for name, samples in update.samples.items()]
     written += [
-        (f"{it.section.value}/{it.path}", [it.value] if it.action is Action.SET else [])
-        for it in update.changes
+        (
+            f"{change.section.value}/{change.path}",
+            [change.value] if change.action is Action.SET else [],
+        )
+        for change in update.changes
     ]
     for key, values in written:
         if any(key in leaf_keys(path) or path in leaf_keys(key) for path in own_paths(paths)):
@@ -128,4 +133,4 @@ def _is_false(rule: Definition, key: str, value: object) -> bool:
     (path,), budget = rule.expression.paths, Budget(INT_MAX)
     forms = (value, float(value)) if type(value) is int else (value,)
     reads = ({path: entry_at(form, key, path)}.get for form in forms)
-    return all(truth_of(rule.expression, it, 0, budget) is False for it in reads)
+    return all(truth_of(rule.expression, read, 0, budget) is False for read in reads)

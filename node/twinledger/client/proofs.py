@@ -445,9 +445,15 @@ _MATCHES: dict[tuple[str, str], Callable[[Any, Any], bool]] = {
     ("updates", "page_size"): _anything,
     ("block_transactions", "height"): _one_block,
     ("block_transactions", "indexes"): _anything,
-    **{(kind, "twin_id"): lambda claim, it: claim.state.twin.id == it for kind in OF_HOLDERS},
+    **{
+        (kind, "twin_id"): lambda claim, twin_id: claim.state.twin.id == twin_id
+        for kind in OF_HOLDERS
+    },
     **{(kind, "series"): _same_series for kind in OF_HOLDERS},
-    **{(kind, "height"): lambda claim, it: _height(claim.state) == it for kind in OF_HOLDERS},
+    **{
+        (kind, "height"): lambda claim, height: _height(claim.state) == height
+        for kind in OF_HOLDERS
+    },
     ("false_seal", "day"): lambda claim, day: claim.day == day,
     ("series", "from_us"): lambda claim, time_us: claim.from_us == time_us,
     ("series", "to_us"): lambda claim, time_us: claim.to_us == time_us,
@@ -494,7 +500,7 @@ async def prove_trace(question: Question, prove: Callable[[Question], Awaitable[
     while queue and len(known) <= traces.TWINS_MAX and size <= MAX_BYTES:
         batch = queue[:_CALLS_AT_ONCE]
         queue = queue[_CALLS_AT_ONCE:]
-        calls = (prove(twin(each, at=height)) for each in batch)
+        calls = (prove(twin(twin_id, at=height)) for twin_id in batch)
         for proof in await asyncio.gather(*calls, return_exceptions=True):
             if isinstance(proof, BaseException):
                 raise proof
@@ -502,7 +508,7 @@ async def prove_trace(question: Question, prove: Callable[[Question], Awaitable[
             size += len(proof.raw)
             queue += (new := sorted(set(traces.targets(proof.proven)) - known))
             known.update(new)
-    if queue or len(raw := traces.encode_trace([each.raw for each in proven])) > MAX_BYTES:
+    if queue or len(raw := traces.encode_trace([proof.raw for proof in proven])) > MAX_BYTES:
         detail = f"a trace has at most {traces.TWINS_MAX} twins and {MAX_BYTES} bytes"
         raise LedgerError(Code.PROOF_TOO_LARGE, detail)
-    return Proof(raw, traces.check_trace([each.proven for each in proven]))
+    return Proof(raw, traces.check_trace([proof.proven for proof in proven]))

@@ -122,9 +122,9 @@ def frame_column(values: list[Any], index: Any = None) -> Any:
 
     present = [value for value in values if value is not None]
     dtype = None
-    if present and all(type(each) is int for each in present):
+    if present and all(type(value) is int for value in present):
         dtype = "int64" if len(present) == len(values) else "Int64"
-    elif any(type(each) is int and abs(each) > _EXACT_AS_DOUBLE for each in present):
+    elif any(type(value) is int and abs(value) > _EXACT_AS_DOUBLE for value in present):
         dtype = "object"
     values = [value.to_datetime() if isinstance(value, Timestamp) else value for value in values]
     return pd.Series(values, index=index, dtype=dtype)
@@ -251,7 +251,7 @@ def in_order_of_time(samples: Samples) -> Samples:
     if surely_ascends(times_us) or not any(map(gt, times_us, times_us[1:], strict=False)):
         return samples
     order = sorted(range(len(times_us)), key=times_us.__getitem__)
-    return checked_samples([times_us[each] for each in order], [values[each] for each in order])
+    return checked_samples([times_us[index] for index in order], [values[index] for index in order])
 
 
 def are_batches_of_one_hour(columns: Iterable[Samples]) -> bool:

@@ -164,7 +164,11 @@ class Approvals:
         member = member_of(self._writer.sender.signer().identity)
         require_conditions(approval.operations, preview.conditions, member)
         warn(check_seen(approval.operations, preview.conditions, member, seen))
-        sales = (each.transfer_twin for each in approval.operations if each.transfer_twin.rules)
+        sales = (
+            operation.transfer_twin
+            for operation in approval.operations
+            if operation.transfer_twin.rules
+        )
         warn(
             sale_warning(sale.twin_id, member, sale.rules)
             for sale in sales
@@ -173,7 +177,7 @@ class Approvals:
         recount = partial(recountings_for, self._session, self._series_reads, approval.operations)
         is_ready = preview.simulation is not None and preview.simulation.receipt.committed
         recountings = [] if is_ready else await recount()
-        revoked = {each.revoke_identity.identity for each in approval.operations} - {""}
+        revoked = {operation.revoke_identity.identity for operation in approval.operations} - {""}
         if not force:
             await check_revocation(self._session, revoked, timeout_seconds)
         with settled(revoked):

@@ -143,8 +143,8 @@ class Asker:
         answer = await self._check([*recounts, *waiting], is_whole=not earlier)
         warn(plan.findings)
         if earlier and not terms.dry_run:
-            for each in earlier:
-                await self._sender.commit(each, seconds)
+            for earlier_operations in earlier:
+                await self._sender.commit(earlier_operations, seconds)
             answer = await self._check([*recounts, *waiting], is_whole=True)
         warn(_warnings(waiting, answer))
         for buyer in [] if terms.approvers else buyers_by_admin(waiting, answer.parties):
@@ -239,7 +239,9 @@ def _split(changes: Sequence[Operation]) -> tuple[list[Operation], list[Operatio
 def _warnings(
     waiting: Sequence[Operation], answer: pb.PreviewApprovalResponse
 ) -> Iterator[Finding]:
-    is_hand_over = all(each.HasField("hand_over") for each in waiting)  # `custody` checks those
+    is_hand_over = all(
+        operation.HasField("hand_over") for operation in waiting
+    )  # `custody` checks those
     if not (answer.HasField("simulation") or is_hand_over):
         text = "Whether the change would succeed is checked in full only when it is approved."
         yield Finding("NOT_CHECKED", text, Weight.NOTE)

@@ -165,7 +165,7 @@ class LoopThread:
 
     async def _close(self, items: AsyncGenerator[Any]) -> None:
         """After Ctrl-C the stream may still be ending, and then refuses to be closed."""
-        for task in [it for it, stream in self._waiting.items() if stream is items]:
+        for task in [task for task, stream in self._waiting.items() if stream is items]:
             if not task.cancelling():
                 task.cancel()
             await asyncio.wait([task])

@@ -67,7 +67,11 @@ async def ask_all[Answer](
         for member, answer in filter(None, results):
             if member not in by_member or by_member[member].height < answer.height:
                 by_member[member] = answer
-        silent = [each for each, result in zip(silent, results, strict=True) if result is None]
+        silent = [
+            member_nodes
+            for member_nodes, result in zip(silent, results, strict=True)
+            if result is None
+        ]
         if not silent or nodes.signing_seconds - signing_before < SLOW_ROUND_SECONDS:
             return list(by_member.values())
     raise NotSigned(Code.KEY_UNAVAILABLE, "it signs too slowly to ask all members at once")

@@ -283,7 +283,9 @@ class Nodes:
         self._return_checks += 1
         if self._return_checks < self._checks_per_return:
             return
-        for endpoint in [each for each in self._endpoints if each.name == self._original]:
+        for endpoint in [
+            endpoint for endpoint in self._endpoints if endpoint.name == self._original
+        ]:
             if await self._connects(endpoint):
                 self._return_checks, self._checks_per_return = 0, 2 * self._checks_per_return
                 self._put_first(endpoint)
@@ -307,7 +309,10 @@ class Nodes:
         waiting = self._endpoints.copy()
         count = 1
         while waiting or tries:
-            tries |= {asyncio.create_task(self._connects(each)): each for each in waiting[:count]}
+            tries |= {
+                asyncio.create_task(self._connects(endpoint)): endpoint
+                for endpoint in waiting[:count]
+            }
             waiting = waiting[count:]
             count = more * count
             ended, _ = await asyncio.wait(

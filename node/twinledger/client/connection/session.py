@@ -82,7 +82,7 @@ class SeenHeight:
             return
         self._below[member] = height
         if len(self._below) >= needed > 0:
-            sources = [name for name, each in self._claimed.items() if each == self.height]
+            sources = [name for name, height in self._claimed.items() if height == self.height]
             for name in sources:
                 del self._claimed[name]
             below = max(self._proven, *self._below.values(), *self._claimed.values())
@@ -132,7 +132,7 @@ class Session:
         """Adds a task to `tasks`. All its callers may go away before it ends."""
         self.tasks.add(task)
         task.add_done_callback(self.tasks.discard)
-        task.add_done_callback(lambda it: it.cancelled() or it.exception())
+        task.add_done_callback(lambda task: task.cancelled() or task.exception())
 
     def knows_protocol(self) -> bool:
         """Returns whether `allows_private_series` needs no question."""

@@ -132,7 +132,7 @@ class SharedReads[Request, Answer]:
         self._gathering = {}
         self._timer = None
         for call in calls:
-            reads = {future: each for future, each in call.reads.items() if not future.done()}
+            reads = {future: request for future, request in call.reads.items() if not future.done()}
             if len(reads) == 1:
                 self._is_crowded = bool(self._in_flight) or len(calls) > 1
                 next(iter(reads)).set_result(None)

@@ -241,7 +241,7 @@ class _Stream:
                 self.written[sequence], streamed.sequence = streamed, sequence
                 streamed.message = number
                 sequence += 1
-            raws = [each.raw for each in message]
+            raws = [encoded.raw for encoded in message]
             wait_for = message[0].wait_for
             await call.write(pb.SubmitStreamRequest(transactions=raws, wait_for=wait_for))
 

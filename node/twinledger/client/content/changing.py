@@ -111,10 +111,13 @@ class Selection:
         texts = [
             f"{member} still holds samples, for {', '.join(others)}."
             for member in sorted(named_holders(readers))
-            if (others := sorted(each for each in staying if is_holder([each], member)))
+            if (others := sorted(reader for reader in staying if is_holder([reader], member)))
         ]
         legs = (
-            binding for each in self.series.periods.values() for binding in each if binding.named
+            binding
+            for bindings in self.series.periods.values()
+            for binding in bindings
+            if binding.named
         )
         if any(map(is_custodian, staying)):
             texts += [

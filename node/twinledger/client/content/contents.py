@@ -445,8 +445,8 @@ class Contents:
             for member in members
         }
         inquiries = [
-            content_status.Inquiry(self._session, state.consortium, keys, twin, one)
-            for one in contents
+            content_status.Inquiry(self._session, state.consortium, keys, twin, content)
+            for content in contents
         ]
         return [await inquiry.run(self._opener.holders, timeout_seconds) for inquiry in inquiries]
 
@@ -528,7 +528,7 @@ class Contents:
         """Returns a version of a path (0: the newest) and its holders, from the ledger."""
         twin = await self._twin(twin_id, seconds)
         label = f"{path} of {twin_id}"
-        content = next((each for each in twin.contents if each.path == path), None)
+        content = next((content for content in twin.contents if content.path == path), None)
         if content is None:
             raise LedgerError(Code.CONTENT_NOT_FOUND, label)
         if (number or content.number) < content.erased_through:
@@ -631,7 +631,7 @@ async def unsharing(
     readers = frozenset(readers)
     transactions = selection.unsharing(readers)
     removed = frozenset(
-        one for operation in transactions[0] for one in operation.share_content.remove
+        reader for operation in transactions[0] for reader in operation.share_content.remove
     )
     if own in holders_of(removed):
         for status in await contents.status(twin_id, name, timeout_seconds=seconds):

@@ -96,7 +96,11 @@ class Opener:
         """Opens the version that each record names, asking each node once."""
         wanted = {content.reference: frozenset(content.present_holders) for content in contents}
         # A past record says nothing about who may read today.
-        asked = {key: each for key, each in wanted.items() if is_past or self.holders.own in each}
+        asked = {
+            key: holders
+            for key, holders in wanted.items()
+            if is_past or self.holders.own in holders
+        }
         opened = await self._once(asked, seconds)
         return [
             opened.get(key) or OpenedContent(key, error=LedgerError(Code.NOT_A_READER, str(key)))
@@ -167,7 +171,7 @@ class Opener:
 
     async def _round(self, search: "_Search", patience: Patience, node_seconds: float) -> None:
         """Asks the own member's nodes, and then other holders for what is still missing."""
-        search.failures = {each: [] for each in search.pending}
+        search.failures = {reference: [] for reference in search.pending}
         members = frozenset[str]().union(*search.pending.values())
         for node in self.holders.nodes(members):
             is_own = self.holders.is_own(node)

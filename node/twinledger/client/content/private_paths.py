@@ -43,13 +43,17 @@ def private_paths_of(twin: Twin, own: str) -> list[str]:
             and any(overlap(content.path, f"{p.section}/{p.path}") for p in twin.properties)
         )
 
-    return [each.path for each in twin.contents if not (is_file(each.path) or is_released(each))]
+    return [
+        content.path
+        for content in twin.contents
+        if not (is_file(content.path) or is_released(content))
+    ]
 
 
 def has_private_name(twin: Twin, series: str) -> bool:
     """Returns whether nodes refuse the samples of a series unless they are declared public."""
     paths = {f"{section}/{series}" for section in Section}
-    paths -= {f"{each.section}/{each.path}" for each in twin.properties}
+    paths -= {f"{prop.section}/{prop.path}" for prop in twin.properties}
     return any(overlap(path, content.path) for path in paths for content in twin.contents)
 
 
@@ -108,7 +112,15 @@ class PrivatePaths:
         """Forgets the paths that some changes have made public."""
         paths = [path_of(change) for change in changes if not change.delete]
         known = self._by_twin.get(twin_id, ())
-        self.note(twin_id, (), [it for it in known if any(overlap(it, path) for path in paths)])
+        self.note(
+            twin_id,
+            (),
+            [
+                known_path
+                for known_path in known
+                if any(overlap(known_path, path) for path in paths)
+            ],
+        )
 
     def check(self, twin_id: str, changes: Iterable[Change]) -> None:
         """Raises PROPERTY_IS_PRIVATE for a change on, above or below a private property."""

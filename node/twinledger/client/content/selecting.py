@@ -33,7 +33,7 @@ def series_named(twin: Twin, name: str) -> list[PrivateSeries]:
 def left_by_erasure(twin: Twin, name: str) -> list[Finding]:
     """Returns warnings about what an erasure at or below a name leaves in the twin."""
     keys = [
-        *((each.section.value, each.path) for each in twin.properties),
+        *((prop.section.value, prop.path) for prop in twin.properties),
         *(("telemetry", series.name) for series in twin.series),
     ]
     public = [

@@ -85,8 +85,8 @@ class NamedSeries:
         """The present readers of the periods that it reaches."""
         return {
             reader
-            for each in self.periods.values()
-            for binding in each
+            for bindings in self.periods.values()
+            for binding in bindings
             for reader in _readers(binding)
         }
 
@@ -117,9 +117,9 @@ class NamedSeries:
                 alike[named, after[1], adds and is_erased].append(name)
         bind = partial(operations.bind_series, replaces=True, as_of=self._twin.height)
         return [
-            each
+            part
             for (named, days, reopens), names in alike.items()
-            for each in self._in_parts(
+            for part in self._in_parts(
                 partial(bind, readers=named, keep_days=days, reopens=reopens),
                 names,
                 looks_back=any(map(is_custodian, named)),
@@ -198,10 +198,10 @@ def in_transactions(
     """Returns transactions with these operations after the others; a single one if that fits."""
     transactions = [[*other] for other in others if other]
     work = 2_000 * len(transactions[-1]) if transactions else limits.max_block_work
-    for each in costed:
-        work += each.work
+    for part in costed:
+        work += part.work
         if work > limits.max_block_work // 4 or len(transactions[-1]) >= limits.max_operations:
             transactions.append([])
-            work = each.work
-        transactions[-1].append(each.operation)
+            work = part.work
+        transactions[-1].append(part.operation)
     return transactions

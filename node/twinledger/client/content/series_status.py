@@ -160,8 +160,8 @@ async def prove_erasure(
         }
     bundles = [await prove(proofs.parts({twin_id: keys})), await prove(proofs.head())]
     head = bundles[1].proven.trusted
-    present = {each.name for each in head.consortium.members} if head else set()
+    present = {member.name for member in head.consortium.members} if head else set()
     if left := sorted({member for member, _ in signed} - present):
-        bundles.append(await prove(proofs.state(DEAD_MEMBERS + each.encode() for each in left)))
+        bundles.append(await prove(proofs.state(DEAD_MEMBERS + member.encode() for member in left)))
     raw = encode_erasure([bundle.raw for bundle in bundles], signed)
     return proofs.Proof(raw, verify_erasure(raw, session.chain_id))

@@ -265,9 +265,9 @@ class Stager:
         named = await self.readers(terms.readers)
         twin = await self._twin(names.twin_id(twin_id), terms.timeout_seconds)
         # All are checked before any is sent.
-        plans = [_plan(twin, each.path, named, self._holders.own) for each in sources]
+        plans = [_plan(twin, source.path, named, self._holders.own) for source in sources]
         if twin is not None and not named:
-            paths = {each.path for each in sources}
+            paths = {source.path for source in sources}
             await self._require_chosen(
                 [content for content in twin.contents if content.path in paths]
             )
@@ -310,7 +310,7 @@ class Stager:
         """
         model = None
         fitted = []
-        if not any(is_file(each.path) for each in sources):
+        if not any(is_file(source.path) for source in sources):
             async with best_effort(self._session, seconds):
                 model = await self._writer.planner.models.get(twin.model)
         if model is None:
@@ -392,10 +392,10 @@ def _plan(
     readers = named or (f"member:{own}",)
     if twin is None:
         return readers, 0
-    for public in (f"{each.section}/{each.path}" for each in twin.properties):
+    for public in (f"{prop.section}/{prop.path}" for prop in twin.properties):
         if overlap(path, public):
             raise LedgerError(Code.PROPERTY_IS_PUBLIC, f"{public} of {twin.id}")
-    content = next((each for each in twin.contents if each.path == path), None)
+    content = next((content for content in twin.contents if content.path == path), None)
     if content is None:
         return readers, 0
     present = content.readers

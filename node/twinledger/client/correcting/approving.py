@@ -40,9 +40,9 @@ async def recountings_for(
             raise LedgerError(Code.HOUR_CHANGED, detail) from error
     for recounting in recountings:
         recounting.others_us = frozenset(
-            it.hour.totals.from_us
-            for it in recountings
-            if (it.hours.twin_id, it.hours.series)
+            other.hour.totals.from_us
+            for other in recountings
+            if (other.hours.twin_id, other.hours.series)
             == (recounting.hours.twin_id, recounting.hours.series)
         )
     return recountings

@@ -46,7 +46,7 @@ async def firings_after(
                 read += 1
                 fired = status.receipt.firings_without_notices
                 firings += (firing for firing in fired if firing.twin_id == twin_id)
-    return [each for each in firings if not each.failed], read == len(wanted)
+    return [firing for firing in firings if not firing.failed], read == len(wanted)
 
 
 async def rules_of(session: Session, twin_id: str) -> dict[str, Definition]:
@@ -78,14 +78,16 @@ async def resting_on(
             rule = rules.get(firing.rule)
             if rule and not await _may_rest_on(firing, rule, hours, known):
                 unrelated.add(index)
-    return [it for index, it in enumerate(firings) if index not in unrelated]
+    return [firing for index, firing in enumerate(firings) if index not in unrelated]
 
 
 async def _may_rest_on(
     firing: Firing, rule: Definition, hours: SeriesHours, known: dict[int, list[int]]
 ) -> bool:
     paths = [watched_path.removeprefix(BEFORE) for watched_path in rule.watched_paths]
-    if not all(it.startswith("telemetry/") for it in paths):  # a property may be derived from it
+    if not all(
+        path.startswith("telemetry/") for path in paths
+    ):  # a property may be derived from it
         return True
     if not any(overlap(path, f"telemetry/{hours.series}") for path in paths):
         return False
@@ -100,7 +102,12 @@ async def _may_rest_on(
         return bool(earlier_us)
     if hour_of(start_us) not in known:
         known[hour_of(start_us)] = (await hours.read(hour_of(start_us))).samples.times_us
-    later = {it for each in known.values() for it in each if last_us < it <= start_us}
+    later = {
+        time_us
+        for times_us in known.values()
+        for time_us in times_us
+        if last_us < time_us <= start_us
+    }
     return len(later) <= any(
         path.startswith(BEFORE) for expression in rule.expressions for path in expression.paths
     )

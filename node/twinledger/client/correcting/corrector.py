@@ -192,7 +192,9 @@ class SeriesCorrector:
             for series in twin.series
             if series.name == self.series
         ]
-        if public_us := {each for each in hours.absent_us for span in spans if each in span}:
+        if public_us := {
+            time_us for time_us in hours.absent_us for span in spans if time_us in span
+        }:
             if public_us == times_us and current_consent().public:
                 return None
             detail = (
@@ -203,8 +205,8 @@ class SeriesCorrector:
         by_hour = defaultdict[int, list[Wanted]](list)
         changes = []
         doubts = list[str]()
-        for each in wanted:
-            by_hour[hour_of(each.change.time_us)].append(each)
+        for wanted_change in wanted:
+            by_hour[hour_of(wanted_change.change.time_us)].append(wanted_change)
         for hour_us, own in sorted(by_hour.items()):
             resolved = await self._resolved(replace(twin, series=()), hours.hour(hour_us), own)
             doubts += self._doubts(twin, hours.hour(hour_us), resolved)
@@ -224,9 +226,9 @@ class SeriesCorrector:
     ) -> tuple[Corrected, list[Recounting], list[Finding]]:
         """Also returns the corrections, and the warnings about what rules have done already."""
         by_hour = defaultdict[int, list[Wanted]](list)
-        for each in wanted:
-            by_hour[hour_of(each.change.time_us)].append(each)
-        times_us = frozenset(it.change.time_us for each in by_hour.values() for it in each)
+        for wanted_change in wanted:
+            by_hour[hour_of(wanted_change.change.time_us)].append(wanted_change)
+        times_us = frozenset(it.change.time_us for of_hour in by_hour.values() for it in of_hour)
         query = self.session, self.reads, self.twin_id, self.series
         hours = SeriesHours(*query, self.copy or Samples(), times_us)
         recountings = list[Recounting]()
@@ -338,12 +340,16 @@ class SeriesCorrector:
         if any(change.withdrawn and change.time_us == time_us for change in changes):
             detail += " any more: it was withdrawn"
         elif hour.samples:
-            nearest = sorted(hour.samples, key=lambda it: abs(it[0] - time_us))[:_NAMED_MAX]
-            nearest.sort(key=lambda it: it[0])
-            texts = (f"{value_phrase(each)} at {Timestamp(at).isoformat()}" for at, each in nearest)
+            nearest = sorted(hour.samples, key=lambda sample: abs(sample[0] - time_us))[:_NAMED_MAX]
+            nearest.sort(key=lambda sample: sample[0])
+            texts = (
+                f"{value_phrase(value)} at {Timestamp(at).isoformat()}" for at, value in nearest
+            )
             detail += f"; the nearest of that hour: {listing(texts)}"
         elif span is not None:
-            first, last = (Timestamp(it).isoformat() for it in (span.earliest_us, span.latest_us))
+            first, last = (
+                Timestamp(end_us).isoformat() for end_us in (span.earliest_us, span.latest_us)
+            )
             detail += f", nor has its hour; the samples run from {first} to {last}"
         else:
             await require_series(self.session, self.reads, self.twin_id, self.series)
@@ -407,7 +413,7 @@ class SeriesCorrector:
             if self.on_corrected is not None:
                 self.on_corrected(len(recounting.changes), recounting.receipts)
             progress.advance()
-        return tuple(receipt for each in progress.done for receipt in each.receipts)
+        return tuple(receipt for recounting in progress.done for receipt in recounting.receipts)
 
 
 def _is_number(value: Value) -> bool:

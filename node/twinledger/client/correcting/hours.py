@@ -145,7 +145,7 @@ class SeriesHours:
         """Returns an hour's only number, if its time was named or is a whole second."""
         if totals.count == totals.numbers == 1:
             seconds_us = range(totals.from_us, totals.to_us, SECOND_US)
-            named_us = [each for each in self.times_us if hour_of(each) == totals.from_us]
+            named_us = [time_us for time_us in self.times_us if hour_of(time_us) == totals.from_us]
             for time_us in (*named_us, *seconds_us):
                 if chain_samples(ZERO_HASH, [time_us], [totals.min]) == totals.digest:
                     return checked_samples([time_us], [totals.min])

@@ -64,7 +64,7 @@ async def _of_period(corrector: SeriesCorrector, from_us: int, to_us: int) -> li
                 own = (await hours.read(totals.from_us)).samples
                 pairs += zip(own.times_us, own.values, strict=True)
     else:
-        for gap in (it for it in samples.gaps if it.kind in _HIDING):
+        for gap in (gap for gap in samples.gaps if gap.kind in _HIDING):
             raise LedgerError(_HIDING[gap.kind], f"{subject}: {gap}".removesuffix("."))
     pairs = [pair for pair in pairs if from_us <= pair[0] < to_us]
     if not pairs:

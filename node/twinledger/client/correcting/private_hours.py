@@ -64,7 +64,9 @@ class PrivateHours:
     def hour(self, from_us: int) -> Hour:
         """Returns an hour, or raises if a gap may hide one of the samples."""
         for gap in self._pages.gaps:
-            if gap.kind in _CODES and any(gap.from_us <= it < gap.to_us for it in self.absent_us):
+            if gap.kind in _CODES and any(
+                gap.from_us <= time_us < gap.to_us for time_us in self.absent_us
+            ):
                 raise LedgerError(_CODES[gap.kind], f"{self._name}: {gap}".removesuffix("."))
         totals = Totals(from_us, from_us + HOUR_US)
         return Hour(totals, self._samples[from_us], self._corrections[from_us], {})
@@ -108,8 +110,8 @@ class PrivateHours:
                 lost -= Counter(
                     change.time_us for correction in own for change in correction.changes
                 )
-        gaps = (it for it in self._pages.gaps[earlier:] if it.kind is GapKind.MISSING)
-        if any(gap.from_us <= it < gap.to_us for gap in gaps for it in lost):
+        gaps = (gap for gap in self._pages.gaps[earlier:] if gap.kind is GapKind.MISSING)
+        if any(gap.from_us <= time_us < gap.to_us for gap in gaps for time_us in lost):
             raise LedgerError(Code.CONTENT_UNAVAILABLE, self._name)
         return lost
 
@@ -117,5 +119,5 @@ class PrivateHours:
 def _periods(times_us: Iterable[int]) -> list[tuple[int, int]]:
     """Returns the hours of some times, with neighbours joined."""
     hours = enumerate(sorted({time_us // HOUR_US for time_us in times_us}))
-    runs = ([hour for _, hour in run] for _, run in groupby(hours, lambda it: it[1] - it[0]))
-    return [(each[0] * HOUR_US, (each[-1] + 1) * HOUR_US) for each in runs]
+    runs = ([hour for _, hour in run] for _, run in groupby(hours, lambda span: span[1] - span[0]))
+    return [(run[0] * HOUR_US, (run[-1] + 1) * HOUR_US) for run in runs]

@@ -51,13 +51,15 @@ class Progress:
         if not self.done:
             return ""
         done, left = (
-            {recounting.hour.totals.from_us for recounting in each}
-            for each in (self.done, self._waiting)
+            {recounting.hour.totals.from_us for recounting in recountings}
+            for recountings in (self.done, self._waiting)
         )
-        earlier = sorted(it for it in done if it < min(left))
-        later = sorted(it for it in done if it > max(left))
-        periods = [(each[0], _hours_text(each)) for each in (earlier, later) if each]
-        periods += [(it, f"a part of {_hours_text([it])}") for it in done & left]
+        earlier = sorted(hour_us for hour_us in done if hour_us < min(left))
+        later = sorted(hour_us for hour_us in done if hour_us > max(left))
+        periods = [
+            (hours_us[0], _hours_text(hours_us)) for hours_us in (earlier, later) if hours_us
+        ]
+        periods += [(hour_us, f"a part of {_hours_text([hour_us])}") for hour_us in done & left]
         count = plural(sum(len(recounting.changes) for recounting in self.done), "change")
         names = listing(text for _, text in sorted(periods))
         return f" (it stopped after {count}: done with {names}; repeating it for the rest is safe)"

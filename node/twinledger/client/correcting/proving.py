@@ -26,7 +26,7 @@ async def with_corrections(
     if totals is None or not totals.corrected:
         return proof
     session.seen.prove(height)
-    keys = [each.encode() for each in proof.proven.claim.facts["values"]]
+    keys = [value.encode() for value in proof.proven.claim.facts["values"]]
     size = 0
     times_us = range(totals.periods[0].from_us, totals.periods[-1].to_us)
     async with aclosing(

@@ -87,7 +87,7 @@ class Recounting:
         if hours.is_compared is None:
             rules = (await rules_of(hours.session, hours.twin_id)).values()
             paths = [p for rule in rules if rule.kind is RuleKind.REQUIRE for p in rule.paths]
-            hours.is_compared = any(f"{each}/".startswith(path) for each in paths)
+            hours.is_compared = any(f"{read_path}/".startswith(path) for read_path in paths)
             if hours.is_compared:
                 agreed = await hours.reads.consortium(None, allow_uncertified=True)
                 hours.is_compared = Feature.CORRECTION_OUTLINES.is_in(agreed.protocol_in_force)
@@ -101,7 +101,7 @@ class Recounting:
             (str(at), Cost.of(operation, limits), operation) for at, operation in enumerate(wanted)
         ]
         # From the end, so that the newest samples and the correction share a transaction.
-        return [each[::-1] for each in _room(limits).pack(items[::-1])][::-1]
+        return [group[::-1] for group in _room(limits).pack(items[::-1])][::-1]
 
     async def send(
         self,
@@ -193,14 +193,14 @@ class Recounting:
             return []
         twin = await hours.reads.twin(hours.twin_id, None)
         neighbours = list[Hour]()
-        for series in (each for each in twin.series if each.name == hours.series):
+        for series in (series for series in twin.series if series.name == hours.series):
             earlier = range(series.earliest_us, totals.from_us)
             later = range(totals.to_us, series.latest_us + 1)
             before, after = self._missing(rest_us, series.latest_us) if is_compared else (0, 0)
             for times_us, opposite, count in ((earlier, later, before), (later, earlier, after)):
                 is_end = not rest_us and not opposite
-                for at, each in enumerate(await self._nearest(times_us, max(count, is_end))):
-                    neighbours += await self._read_neighbour(each, is_end=is_end and not at)
+                for at, neighbour in enumerate(await self._nearest(times_us, max(count, is_end))):
+                    neighbours += await self._read_neighbour(neighbour, is_end=is_end and not at)
         return neighbours
 
     def _missing(self, rest_us: list[int], latest_us: int) -> tuple[int, int]:
@@ -208,10 +208,10 @@ class Recounting:
         changed_us = [change.time_us for change in self.changes]
         first_us = min(changed_us)
         last_us = max(changed_us)
-        before = int(all(each >= first_us for each in rest_us))
+        before = int(all(time_us >= first_us for time_us in rest_us))
         if last_us >= latest_us:  # it also tests the last two samples
             return max(before, 2 - len(rest_us)), 0
-        return before, int(all(each <= last_us for each in rest_us))
+        return before, int(all(time_us <= last_us for time_us in rest_us))
 
     async def _nearest(self, times_us: range, count: int) -> list[Totals]:
         """Returns the hours that hold the next so many samples on one side."""
@@ -221,11 +221,11 @@ class Recounting:
             query = hours.reads, hours.twin_id, hours.series, times_us
             backwards = times_us.start < self.hour.totals.from_us
             async with aclosing(
-                hours_where(*query, lambda it: it.count, backwards=backwards)
+                hours_where(*query, lambda totals: totals.count, backwards=backwards)
             ) as filled:
                 async for totals in filled:
                     nearest.append(totals)
-                    if sum(it.count for it in nearest) >= count:
+                    if sum(totals.count for totals in nearest) >= count:
                         break
         return nearest
 

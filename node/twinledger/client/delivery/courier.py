@@ -142,7 +142,7 @@ class Courier(ABC):
 
     async def _after_rejection(self, load: Load, rejection: Rejected) -> list[Load]:
         if rejection.code is Code.VALUE_IS_LATE:
-            dated = {dated_twin(each) for each in load if isinstance(each, Change)} - {""}
+            dated = {dated_twin(item) for item in load if isinstance(item, Change)} - {""}
             rest = await self._without_late(load, await self._read(self._writer.reads, dated))
             if rest is not load:
                 return [rest]
@@ -159,15 +159,15 @@ class Courier(ABC):
             return parts
         if times := times_of(load):
             return self._repacked(load, self._divider.after(times, rejection))
-        subjects = [it.subject or n for n, it in enumerate(load) if isinstance(it, Change)]
+        subjects = [item.subject or n for n, item in enumerate(load) if isinstance(item, Change)]
         return [[load[n] for n in half] for half in self._divider.halves(subjects, rejection.code)]
 
     def _repacked(self, load: Load, parts: Sequence[Part]) -> list[Load]:
         limits = self._writer.session.limits
         return [
-            each
+            smaller_load
             for runs in cut(load, parts)
-            for each in packed(stretches(runs, limits), limits, self._per_block)
+            for smaller_load in packed(stretches(runs, limits), limits, self._per_block)
         ]
 
     async def _read(self, reads: Reads, twin_ids: Iterable[str]) -> dict[str, Twin]:
@@ -186,13 +186,13 @@ class Courier(ABC):
         stored = {twin_id: StoredTimes(twin) for twin_id, twin in twins.items()}
         rest = list[Batch | Change]()
         late = list[tuple[Change, str]]()
-        for each in load:
-            if isinstance(each, Change) and (times := stored.get(dated_twin(each))):
-                kept, paths = times.without_late(each)
+        for item in load:
+            if isinstance(item, Change) and (times := stored.get(dated_twin(item))):
+                kept, paths = times.without_late(item)
                 rest += [kept] if kept else []
-                late += [(each, path) for path in paths]
+                late += [(item, path) for path in paths]
             else:
-                rest.append(each)
+                rest.append(item)
         if late:
             await self._note_late(late)
         return rest if late else load

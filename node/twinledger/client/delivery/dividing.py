@@ -52,15 +52,20 @@ def by_time(times: Times, count: int = 2, alone_us: int | None = None) -> list[P
     The row with the time `alone_us` gets a part of its own.
     """
     # A sample that steps back in time stays behind those before it.
-    reached = {series: [*accumulate(each, max)] for series, each in times.items()}
+    reached = {series: [*accumulate(times_us, max)] for series, times_us in times.items()}
     merged = sorted(chain.from_iterable(reached.values()))
     wanted = {merged[len(merged) * n // count] for n in range(1, count)}
     wanted |= set() if alone_us is None else {alone_us, alone_us + 1}
     if merged[0] < merged[-1]:
-        cuts = sorted(each for each in wanted if merged[0] < each <= merged[-1]) or merged[-1:]
-        ends = {it: [bisect_left(each, cut) for cut in cuts] for it, each in reached.items()}
+        cuts = (
+            sorted(cut_us for cut_us in wanted if merged[0] < cut_us <= merged[-1]) or merged[-1:]
+        )
+        ends = {
+            series: [bisect_left(reached_us, cut) for cut in cuts]
+            for series, reached_us in reached.items()
+        }
     else:
-        ends = {series: [(len(each) + 1) // 2] for series, each in times.items()}
+        ends = {series: [(len(times_us) + 1) // 2] for series, times_us in times.items()}
     columns = [pairwise([0, *ends[series], len(times[series])]) for series in times]
     parts = [
         {
@@ -92,8 +97,8 @@ def _named(times: Times, error: LedgerError) -> list[Series]:
     """Returns the series that an error mentions, also by a path into their values."""
     fields = error.fields
     read = (part.removeprefix("before/") for part in fields.get("reads", "").split(", "))
-    paths = [each for each in read if each.startswith("telemetry/")]
-    paths += [fields[each] for each in ("path", "series", "unreadable") if each in fields]
+    paths = [path for path in read if path.startswith("telemetry/")]
+    paths += [fields[key] for key in ("path", "series", "unreadable") if key in fields]
     words = {path.removeprefix("telemetry/") + "/" for path in paths}
     return [time for time in times if any(word.startswith(time[1] + "/") for word in words)]
 
@@ -140,7 +145,9 @@ class Divider:
             sides = [n >= len(subjects) // 2 for n in range(len(subjects))]
         else:
             return []
-        return [[n for n, it in enumerate(sides) if it is side] for side in (False, True)]
+        return [
+            [n for n, item_side in enumerate(sides) if item_side is side] for side in (False, True)
+        ]
 
     def _goes_on(self, subject: Hashable, code: Code, steps_max: int = SEARCH_STEPS_MAX) -> bool:
         """Counts a step of a search among the values of a subject; returns whether to take it."""

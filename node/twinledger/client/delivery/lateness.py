@@ -19,9 +19,9 @@ class StoredTimes:
 
     def __init__(self, twin: Twin) -> None:
         self._by_name: dict[tuple[bool, str], dict[str, int]] = {}
-        for each in twin.properties:
-            name = each.section is Section.DESIRED, each.path.partition("/")[0]
-            self._by_name.setdefault(name, {})[each.path] = each.origin.credible_time_us
+        for prop in twin.properties:
+            name = prop.section is Section.DESIRED, prop.path.partition("/")[0]
+            self._by_name.setdefault(name, {})[prop.path] = prop.origin.credible_time_us
 
     def replaced_us(self, change: PropertyChange) -> int:
         """Returns the latest time of the values that a change replaces; 0 if there are none."""
@@ -32,8 +32,10 @@ class StoredTimes:
     def without_late(self, change: Change) -> tuple[Change | None, list[str]]:
         """Returns what is left of an update of this twin, and the paths that are late."""
         update = change.operations[-1].update_twin
-        late = [each for each in update.changes if self.replaced_us(each) > update.observed_at_us]
-        paths = [each.path for each in late]
+        late = [
+            change for change in update.changes if self.replaced_us(change) > update.observed_at_us
+        ]
+        paths = [change.path for change in late]
         if not late or len(late) == len(update.changes):
             return None if late else change, paths
         rest = deepcopy(change.operations)

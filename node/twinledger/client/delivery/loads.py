@@ -81,7 +81,11 @@ _Costs: TypeAlias = dict[tuple[str, int, int, int, int], Cost]
 
 def pack(samples: Mapping[str, Mapping[str, Samples]], limits: Limits) -> list[list[Batch]]:
     """Returns the loads for samples without sources, given by twin and series."""
-    runs = (Run(twin_id, *each, []) for twin_id, own in samples.items() for each in own.items())
+    runs = (
+        Run(twin_id, *named_samples, [])
+        for twin_id, own in samples.items()
+        for named_samples in own.items()
+    )
     return [*packed(stretches(runs, limits), limits)]
 
 
@@ -89,8 +93,10 @@ def packed(
     whole: Iterable[list[Batch]], limits: Limits, per_block: int = SAMPLES_PER_BLOCK
 ) -> Iterator[list[Batch]]:
     """Packs whole stretches into loads."""
-    items = ((each[0].twin_id, total(batch.cost for batch in each), each) for each in whole)
-    return ([*chain(*each)] for each in Room.of(limits, per_block=per_block).pack(items))
+    items = (
+        (batches[0].twin_id, total(batch.cost for batch in batches), batches) for batches in whole
+    )
+    return ([*chain(*group)] for group in Room.of(limits, per_block=per_block).pack(items))
 
 
 def stretches(runs: Iterable[Run], limits: Limits) -> Iterator[list[Batch]]:
@@ -103,7 +109,7 @@ def stretches(runs: Iterable[Run], limits: Limits) -> Iterator[list[Batch]]:
         by_twin.setdefault(run.twin_id, []).append(run)
     costs: _Costs = {}
     for own in by_twin.values():
-        is_uncut = are_batches_of_one_hour([each.samples for each in own])
+        is_uncut = are_batches_of_one_hour([run.samples for run in own])
         for of_hour in [own] if is_uncut else in_hours(map(_by_hour, own)):
             yield from _fitted(of_hour, limits, costs)
 
@@ -177,16 +183,16 @@ def operations_of(load: Iterable[Batch | Change]) -> list[Operation]:
     """Returns the operations of a load. Neighbouring batches of one twin share one."""
     operations = list[Operation]()
     record: telemetry_pb2.Record | None = None
-    for each in load:
-        if isinstance(each, Change):
-            operations += each.operations
+    for item in load:
+        if isinstance(item, Change):
+            operations += item.operations
             record = None
             continue
-        if record is None or record.twin_id != each.twin_id:
+        if record is None or record.twin_id != item.twin_id:
             operations.append(Operation())
             record = operations[-1].record
-            record.twin_id, append = each.twin_id, record.batches.append
-        append(each.message)
+            record.twin_id, append = item.twin_id, record.batches.append
+        append(item.message)
     return operations
 
 
@@ -200,9 +206,9 @@ def joined(pieces: Iterable[Run | Batch | Change]) -> dict[Series, Run]:
 
 
 def _joined(own: Sequence[Run | Batch]) -> Run:
-    times_us = concatenated([each.samples.times_us for each in own])
-    values = concatenated([each.samples.values for each in own])
-    sources = [source for each in own for source in each.sources] if own[1:] else own[0].sources
+    times_us = concatenated([item.samples.times_us for item in own])
+    values = concatenated([item.samples.values for item in own])
+    sources = [source for item in own for source in item.sources] if own[1:] else own[0].sources
     return Run(own[0].twin_id, own[0].series, checked_samples(times_us, values), sources)
 
 
@@ -219,4 +225,4 @@ def cut(pieces: Iterable[Run | Batch | Change], parts: Sequence[Part]) -> Iterat
     """Yields the runs of each part."""
     runs = joined(pieces) if parts else {}
     for part in parts:
-        yield [Run(*it, runs[it].samples[at], runs[it].sources[at]) for it, at in part.items()]
+        yield [Run(*key, runs[key].samples[at], runs[key].sources[at]) for key, at in part.items()]

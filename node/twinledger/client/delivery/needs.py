@@ -32,7 +32,7 @@ class Needs:
         self._seconds: dict[str, dict[str, float]] = {}
         """By the path's section and first segment, and then by twin."""
         rules = [(message.twin_id, read_definition(message)) for message in messages]
-        while sum(self._add_waits(*each) for each in rules):
+        while sum(self._add_waits(*rule) for rule in rules):
             pass  # a rule's inputs are as urgent as the properties that it writes
         for twin_id, rule in rules:
             if rule.watched_paths[1:] or _written(rule):
@@ -52,11 +52,13 @@ class Needs:
         return min(by_twin.get(twin_id, math.inf), by_twin.get(_ANY_TWIN, math.inf))
 
     def _add_waits(self, twin_id: str, rule: Definition) -> int:
-        related = [related_path(it)[1] for it in rule.paths if it.startswith(RELATED)]
+        related = [related_path(path)[1] for path in rule.paths if path.startswith(RELATED)]
         sets_related = any(
             action.relationship and action.kind is ActionKind.SET for action in rule.actions
         )
-        waits = [it for path in _written(rule) for it in self._seconds.get(path, {}).values()]
+        waits = [
+            seconds for path in _written(rule) for seconds in self._seconds.get(path, {}).values()
+        ]
         if related or sets_related or rule.expression.reads_now:
             waits.append(0)
         if rule.second and rule.second.duration_us:

@@ -123,7 +123,7 @@ class Pipeline:
         self._tasks: list[asyncio.Task[None]] = []
 
     async def __aenter__(self) -> Self:
-        self._tasks = [asyncio.create_task(each()) for each in (self._run, self._watch_deadlines)]
+        self._tasks = [asyncio.create_task(work()) for work in (self._run, self._watch_deadlines)]
         for task in self._tasks:
             task.add_done_callback(self._note_end)
         return self
@@ -207,11 +207,13 @@ class Pipeline:
         """
         bodies = [*map(self._body, drafts)]
         if names_models([operation for body in bodies for operation in body.operations[:]]):
-            drafts = [await self._resolved(*each) for each in zip(drafts, bodies, strict=True)]
+            drafts = [await self._resolved(*pair) for pair in zip(drafts, bodies, strict=True)]
             bodies = [*map(self._body, drafts)]
         ready = [*drafts]
         meant = {
-            at: bodies[at].operations[:] for at, it in enumerate(drafts) if isinstance(it, Draft)
+            at: bodies[at].operations[:]
+            for at, draft in enumerate(drafts)
+            if isinstance(draft, Draft)
         }
         while meant and self._held:
             await self._wait_for_change()
@@ -219,14 +221,22 @@ class Pipeline:
             raise self._key_error
         await self._warn(bodies)
         doubts = await self._writer.planner.forms.doubts([*meant.values()], self._timeout_seconds)
-        self._shaping = {k: it for k, it in self._shaping.items() if it in self._drafted}
+        self._shaping = {
+            k: transaction_id
+            for k, transaction_id in self._shaping.items()
+            if transaction_id in self._drafted
+        }
         self._note_migrations(
-            (it.id, bodies[at]) for at, it in enumerate(drafts) if at not in meant
+            (draft.id, bodies[at]) for at, draft in enumerate(drafts) if at not in meant
         )
         doubted = dict(zip(meant, doubts, strict=True))
         waiting = {at for at in meant if self._depends(meant[at], drafts[at].id, doubted[at])}
         plans = await self._plans(
-            {at: (meant[at], it) for at, it in doubted.items() if it and at not in waiting}
+            {
+                at: (meant[at], twin_ids)
+                for at, twin_ids in doubted.items()
+                if twin_ids and at not in waiting
+            }
         )
         blocked = set[str]()
         for at in meant if waiting or plans else ():
@@ -247,15 +257,21 @@ class Pipeline:
         """Has doubted drafts wait for the migrations that came signed, as for drafted ones."""
         if self._migrating:
             unsettled = {item.transaction.id for item in self._window.unsettled.values()}
-            self._migrating = {k: it for k, it in self._migrating.items() if it in unsettled}
+            self._migrating = {
+                k: transaction_id
+                for k, transaction_id in self._migrating.items()
+                if transaction_id in unsettled
+            }
         for transaction_id, body in signed:
-            for operation in (it for it in body.operations[:] if it.HasField("migrate_twin")):
+            for operation in (
+                operation for operation in body.operations[:] if operation.HasField("migrate_twin")
+            ):
                 self._migrating[operation.migrate_twin.twin_id, ""] = transaction_id
         self._shaping = self._migrating | self._shaping
 
     def _depends(self, operations: Sequence[Operation], draft_id: bytes, doubted: set[str]) -> bool:
         """Notes a draft; returns whether its form depends on another. Its twin is then doubted."""
-        depends = bool(doubted) and any((each, "") in self._shaping for each in doubted)
+        depends = bool(doubted) and any((twin_id, "") in self._shaping for twin_id in doubted)
         for operation in operations:
             if (kind := operation.WhichOneof("kind") or "") in WITH_CHANGES:
                 message = getattr(operation, kind)

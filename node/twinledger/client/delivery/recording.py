@@ -88,7 +88,7 @@ class RecordingError(LedgerError):
         transaction: SignedTransaction | None,
     ) -> None:
         counts = [
-            f"{words}: {sum(len(each.samples) for each in group):,}"
+            f"{words}: {sum(len(unrecorded.samples) for unrecorded in group):,}"
             for words, group in (("not recorded", unrecorded), ("perhaps recorded", uncertain))
             if group
         ]
@@ -153,11 +153,13 @@ class Recorder(Courier):
 
     def check(self, twin_id: str, samples: Mapping[str, Samples]) -> None:
         """Checks the names and samples of several series."""
-        for series, each in samples.items():
+        for series, series_samples in samples.items():
             self.check_names(twin_id, series)
-            if each:
-                times_us = each.times_us
-                self.check_samples(series, least(times_us), greatest(times_us), each.values)
+            if series_samples:
+                times_us = series_samples.times_us
+                self.check_samples(
+                    series, least(times_us), greatest(times_us), series_samples.values
+                )
 
     def _private_courier(self) -> "courier.PrivateCourier":
         is_call = self._receipts is not None
@@ -182,10 +184,10 @@ class Recorder(Courier):
         names = await private.public_among(samples)
         runs = _runs(samples)
         public: dict[str, dict[str, Samples]] = {}
-        for run in await self._intended([it for it in runs if it[:2] in names]) if names else ():
+        for run in await self._intended([run for run in runs if run[:2] in names]) if names else ():
             public.setdefault(run.twin_id, {})[run.series] = run.samples
         self._unrouted = public
-        private.runs = [it for it in runs if it[:2] not in names] if names else runs
+        private.runs = [run for run in runs if run[:2] not in names] if names else runs
         await private.check()
         self._unrouted = {}
         return public
@@ -196,8 +198,10 @@ class Recorder(Courier):
             return runs
         series = [run[:2] for run in runs if run.series not in self._declared]
         refused = await oversights.refused_series(self._session, series, self._timeout_seconds)
-        self._rejected += [Unrecorded(*it[:3], refused[it[:2]]) for it in runs if it[:2] in refused]
-        return [it for it in runs if it[:2] not in refused]
+        self._rejected += [
+            Unrecorded(*run[:3], refused[run[:2]]) for run in runs if run[:2] in refused
+        ]
+        return [run for run in runs if run[:2] not in refused]
 
     async def _after_rejection(self, load: Load, rejection: Rejected) -> list[Load]:
         """Moves the series that have just turned private out of the whole queue."""
@@ -258,7 +262,13 @@ class Recorder(Courier):
             samples = (await self.route({twin_id: samples})).get(twin_id, {})
         except LedgerError as error:
             raise self.give_up(error) from error
-        if not (private := {name: it for name, it in given.items() if name not in samples and it}):
+        if not (
+            private := {
+                name: series_samples
+                for name, series_samples in given.items()
+                if name not in samples and series_samples
+            }
+        ):
             await self._send_call(twin_id, samples, one_by_one=one_by_one)
             return self._receipts
         async with repeats.checked_times(self._writer, twin_id, private, self._timeout_seconds):
@@ -293,7 +303,7 @@ class Recorder(Courier):
 
     async def hold_back_history(self, old_before_us: int) -> None:
         """Rejects the old samples of each twin on which they would command a machine."""
-        batches = [it for it in chain(*self._queue) if isinstance(it, Batch)]
+        batches = [item for item in chain(*self._queue) if isinstance(item, Batch)]
         if all(batch.samples.times_us[0] >= old_before_us for batch in batches):
             return
         errors = await self._writer.planner.history.refusals(
@@ -399,7 +409,10 @@ def readings(samples: Mapping[str, Samples]) -> Iterator[dict[str, Samples]]:
 
     The series are merged by time. Each keeps its own order, also where its times go backwards.
     """
-    columns = [zip(each.times_us, repeat(series), each.values) for series, each in samples.items()]
+    columns = [
+        zip(series_samples.times_us, repeat(series), series_samples.values)
+        for series, series_samples in samples.items()
+    ]
     reading: dict[str, Samples] = {}
     previous_us = None
     for time_us, series, value in heapq.merge(*columns, key=lambda sample: sample[0]):
@@ -413,10 +426,10 @@ def readings(samples: Mapping[str, Samples]) -> Iterator[dict[str, Samples]]:
 
 def _runs(samples: Mapping[str, Mapping[str, Samples]]) -> list[Run]:
     return [
-        Run(twin_id, series, each, ())
+        Run(twin_id, series, series_samples, ())
         for twin_id, own in samples.items()
-        for series, each in own.items()
-        if each.times_us
+        for series, series_samples in own.items()
+        if series_samples.times_us
     ]
 
 

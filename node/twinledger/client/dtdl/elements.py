@@ -57,7 +57,7 @@ class Element:
 
     def children(self, key_name: str) -> list[Element]:
         """Returns the elements among the values of a key."""
-        return [each for each in self.links.get(key_name, ()) if isinstance(each, Element)]
+        return [link for link in self.links.get(key_name, ()) if isinstance(link, Element)]
 
 
 class ElementReader:
@@ -70,11 +70,11 @@ class ElementReader:
 
     def read_document(self, content: Any, position: Position) -> None:
         """Reads an interface or a list of them."""
-        for each, start in _positioned(content, position):
+        for item, start in _positioned(content, position):
             with self._report.at(start):
-                if not isinstance(each, dict):
+                if not isinstance(item, dict):
                     raise RuleError(Rule.TYPE, "a document holds an interface or a list of them")
-                self._read_element(each, language.TOP_LEVEL, start, None, _NESTING_MAX)
+                self._read_element(item, language.TOP_LEVEL, start, None, _NESTING_MAX)
 
     def _read_element(
         self,
@@ -108,7 +108,7 @@ class ElementReader:
     def _read_keys(self, element: Element, content: dict[str, Any], depth_left: int) -> None:
         dialect = element.dialect
         keys = dialect.classes[element.class_name]
-        informal = any(each not in dialect.cotypes for each in element.cotypes)
+        informal = any(cotype not in dialect.cotypes for cotype in element.cotypes)
         for cotype in filter(None, map(dialect.cotypes.get, element.cotypes)):
             keys = {**keys, **cotype.keys}
         if element.semantic_type:
@@ -190,7 +190,7 @@ def _read_context(content: Any, outer: Dialect | None) -> Dialect:
     extensions = [context for context in contexts if context in EXTENSIONS]
     # IoT Central writes its own context first.
     ordered = [context for context in contexts if context != IOT_CENTRAL]
-    if any(each in EXTENSIONS for each in ordered[: len(versions)]):
+    if any(context in EXTENSIONS for context in ordered[: len(versions)]):
         raise RuleError(Rule.CONTEXT, "the context of DTDL must stand before that of an extension")
     if outer is not None:
         versions.insert(0, outer.version)

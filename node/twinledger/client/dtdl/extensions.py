@@ -124,5 +124,9 @@ def dialect_of(version: int, contexts: frozenset[str]) -> Dialect:
             for extension in chosen.values()
             for key, cotype in extension.cotypes.items()
         },
-        schemas={key: it for extension in chosen.values() for key, it in extension.schemas.items()},
+        schemas={
+            key: schema
+            for extension in chosen.values()
+            for key, schema in extension.schemas.items()
+        },
     )

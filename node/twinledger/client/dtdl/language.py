@@ -248,16 +248,18 @@ def _dialect(version: int, quantities: tuple[str, ...]) -> Dialect:
         (f"dtmi:dtdl:instance:CommandType:{{}};{version}", list(_COMMAND_TYPES)),
         ("{}", [*_OTHER_TERMS, *UNIT_KINDS]),
     ]
-    for each in range(V2, version + 1):
-        spellings.append((f"dtmi:dtdl:instance:Schema:{{}};{each}", list(_PRIMITIVE)))
-        spellings.append((f"dtmi:standard:schema:geospatial:{{}};{each}", list(GEOSPATIAL)))
+    for earlier_version in range(V2, version + 1):
+        spellings.append((f"dtmi:dtdl:instance:Schema:{{}};{earlier_version}", list(_PRIMITIVE)))
+        spellings.append(
+            (f"dtmi:standard:schema:geospatial:{{}};{earlier_version}", list(GEOSPATIAL))
+        )
     if quantities:
         extension = "dtmi:dtdl:extension:quantitativeTypes:v1:{}:{{}}"
         standard = "dtmi:standard:{}:{{}};2" if version == V2 else extension
         unit_key = "dtmi:dtdl:property:{};2" if version == V2 else extension.format("property")
         spellings += [
             (standard.format("class"), list(units)),
-            (standard.format("unit"), [unit for each in units.values() for unit in each]),
+            (standard.format("unit"), [unit for of_type in units.values() for unit in of_type]),
             (unit_key, ["unit"]),
         ]
     terms = {

@@ -65,7 +65,7 @@ def read_label(content: Any, key: Key, dialect: Dialect) -> dict[str, str]:
     if isinstance(content, dict):
         pairs = list(content.items())
     else:
-        pairs = [_language_and_text(each, dialect) for each in as_list(content)]
+        pairs = [_language_and_text(item, dialect) for item in as_list(content)]
     texts: dict[str, str] = {}
     for language, text in pairs:
         if not isinstance(language, str) or not LANGUAGE.fullmatch(language):

@@ -75,7 +75,7 @@ def parse(documents: Mapping[str, bytes | str], known: Iterable[Model] = ()) -> 
         LedgerError: A known model is not one that a ledger registers.
     """
     report = Report()
-    definitions = {each.id: read_model(each) for each in known}
+    definitions = {model.id: read_model(model) for model in known}
     missing: tuple[str, ...] = ()
     with suppress(EnoughProblemsError):
         reader = ElementReader(report)
@@ -83,8 +83,14 @@ def parse(documents: Mapping[str, bytes | str], known: Iterable[Model] = ()) -> 
         models = {}
         for model, definition in _translate(interfaces.values(), report):
             models[model.id], definitions[model.id] = model, definition
-        needed = dict.fromkeys(need for one in definitions.values() for need in one.needs)
-        missing = tuple(each for each in needed if not (each in definitions or each in interfaces))
+        needed = dict.fromkeys(
+            need for definition in definitions.values() for need in definition.needs
+        )
+        missing = tuple(
+            model_id
+            for model_id in needed
+            if not (model_id in definitions or model_id in interfaces)
+        )
         order = [] if report.problems else _compile(interfaces, definitions, report)
         if not report.problems:
             ordered = tuple(models[model_id] for model_id in order if model_id in models)
@@ -101,7 +107,7 @@ def converts_to(document: Mapping[str, Any], model: Model) -> bool:
     report = Report()
     with suppress(EnoughProblemsError):
         interfaces = _read_interfaces({"": json.dumps(document)}, ElementReader(report), report)
-        return [each for each, _ in _translate(interfaces.values(), report)] == [model]
+        return [model for model, _ in _translate(interfaces.values(), report)] == [model]
     return False
 
 
@@ -131,7 +137,12 @@ def _is_meant_as_interface(content: Any) -> bool:
         return False
     # The keys without @ are typing errors, which must be reported and not skipped.
     keys = ("@context", "@id", "@type", "context")
-    words = [each for key in keys for each in as_list(content.get(key)) if isinstance(each, str)]
+    words = [
+        reference
+        for key in keys
+        for reference in as_list(content.get(key))
+        if isinstance(reference, str)
+    ]
     signs = (
         str(content.get("id")).startswith("dtmi:"),
         content.get("type") == "Interface",
@@ -200,19 +211,21 @@ def _compile(
     """Compiles the models as the ledger will, and returns their ids in that order."""
     graph = {model_id: definition.needs for model_id, definition in definitions.items()}
     try:
-        order = [each for each in TopologicalSorter(graph).static_order() if each in graph]
+        order = [
+            model_id for model_id in TopologicalSorter(graph).static_order() if model_id in graph
+        ]
     except CycleError as error:  # `check_structure` saw none, so it leads through a known model
-        model_id = min(error.args[1], key=lambda each: each not in interfaces)
+        model_id = min(error.args[1], key=lambda model_id: model_id not in interfaces)
         message = "it builds on a registered model that builds on it"
         report.add(_position(interfaces, model_id, "extends"), Rule.CYCLE, message)
         return []
     compiled: dict[str, CompiledModel] = {}
     for model_id in order:
         lacking = [each for each in dict.fromkeys(graph[model_id]) if each not in compiled]
-        for each in lacking:
-            if each not in graph:  # otherwise that one has a problem of its own
-                message = f"the model {cite(each)} is not there"
-                report.add(_position(interfaces, model_id, each), Rule.MISSING, message)
+        for needed_id in lacking:
+            if needed_id not in graph:  # otherwise that one has a problem of its own
+                message = f"the model {cite(needed_id)} is not there"
+                report.add(_position(interfaces, model_id, needed_id), Rule.MISSING, message)
         if lacking:
             continue
         try:

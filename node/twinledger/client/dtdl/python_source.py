@@ -131,11 +131,13 @@ class _Module:
 
     def _bases(self, model: Model) -> list[str]:
         """Returns bases that Python accepts: DTDL allows any order, and a parent's parent too."""
-        lineage = {it.__name__ for key in model.extends for it in self._stand_ins[key].__mro__[:-1]}
+        lineage = {
+            base.__name__ for key in model.extends for base in self._stand_ins[key].__mro__[:-1]
+        }
         ancestors = sorted(lineage, key=self._rank, reverse=True)
         # All classes list their ancestors in this one order, so no two can conflict.
         every = tuple(self._stand_ins[key] for key in ancestors)
-        nearest = tuple(it for it in every if not any(it in x.__mro__[1:] for x in every))
+        nearest = tuple(base for base in every if not any(base in x.__mro__[1:] for x in every))
         stand_in = type(model.id, nearest, {})
         if stand_in.__mro__[1:-1] != every:
             stand_in = type(model.id, every, {})
@@ -235,7 +237,7 @@ class _Module:
     def _add_class(
         self, name: str, bases: str, doc: str, attributes: Sequence[_Attribute], *lines: str
     ) -> None:
-        own = [_usable(each.name, _NO_ATTRIBUTES) for each in attributes]
+        own = [_usable(attribute.name, _NO_ATTRIBUTES) for attribute in attributes]
         hidden = set(own)
 
         def visible(match: re.Match[str]) -> str:
@@ -248,8 +250,8 @@ class _Module:
             return f"_{match[0]}"
 
         body = [*lines]
-        for attribute, each in zip(own, attributes, strict=True):
-            body += [attribute + _GLOBAL.sub(visible, each.code), *_docstring(each.doc)]
+        for attribute, declared in zip(own, attributes, strict=True):
+            body += [attribute + _GLOBAL.sub(visible, declared.code), *_docstring(declared.doc)]
         self._used |= {"dataclass", "typed"}
         self._blocks.append(_block(f"{_DATACLASS}\nclass {name}({bases}):", doc, body))
 
@@ -263,9 +265,9 @@ def _class_names(model_ids: Iterable[str]) -> Iterator[tuple[str, str]]:
         for stem in versions
         for words in [stem.split(":")[1:]]
     }
-    uses = Counter(each for names in endings.values() for each in names)
+    uses = Counter(name for names in endings.values() for name in names)
     for key, stem in stems.items():
-        name = next((each for each in endings[stem] if uses[each] == 1), endings[stem][-1])
+        name = next((name for name in endings[stem] if uses[name] == 1), endings[stem][-1])
         name = name if name[0].isalpha() else f"Model{name}"
         version = key.partition(";")[2].replace(".", "_")
         yield key, f"{name}V{version}" if version and versions[stem] > 1 else name

@@ -99,8 +99,8 @@ def _children_first(elements: Sequence[Element], report: Report) -> list[Element
     try:
         return list(TopologicalSorter(graph).static_order())
     except CycleError as error:
-        cycle: list[Element] = [each for each in reversed(error.args[1][1:]) if each.id]
-        others = ", ".join(cite(each.id) for each in cycle[1:6])
+        cycle: list[Element] = [element for element in reversed(error.args[1][1:]) if element.id]
+        others = ", ".join(cite(element.id) for element in cycle[1:6])
         through = f" through {others}{' and more' if cycle[6:] else ''}" if others else ""
         report.add(cycle[0].position, Rule.CYCLE, f"{cite(cycle[0].id)} refers to itself{through}")
         return []

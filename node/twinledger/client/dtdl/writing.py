@@ -90,7 +90,9 @@ class _Writer:
                 keys = {
                     "target": rule.target,
                     "maxMultiplicity": rule.max_multiplicity,
-                    "properties": [self._field("Property", each) for each in rule.properties],
+                    "properties": [
+                        self._field("Property", declared) for declared in rule.properties
+                    ],
                 }
                 return {"@type": "Relationship", **named, **_without_empty(keys)}
             case _:

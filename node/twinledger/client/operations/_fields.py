@@ -28,7 +28,7 @@ def property_changes(
 ) -> list[Change]:
     """Returns changes in the standard order: deletions, values, increments, desired values."""
     changes = [
-        Change(path=it, section=operation_pb2.SECTION_REPORTED, delete=True) for it in delete
+        Change(path=path, section=operation_pb2.SECTION_REPORTED, delete=True) for path in delete
     ]
     for path, value in reported.items() if reported else ():
         change = Change()

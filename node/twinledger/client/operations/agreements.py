@@ -242,8 +242,8 @@ def decline(number: Count, approval_hash: bytes, reason: str = "") -> Operation:
 
 def _permission_numbers(permissions: Iterable[Permission]) -> list[access_pb2.Permission.ValueType]:
     return [
-        access_pb2.Permission.Value(f"PERMISSION_{each.name}")
+        access_pb2.Permission.Value(f"PERMISSION_{flag.name}")
         for permission in permissions
-        for each in Permission
-        if each in permission
+        for flag in Permission
+        if flag in permission
     ]

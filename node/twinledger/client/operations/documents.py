@@ -75,10 +75,10 @@ def _ask_from_json(content: dict[str, Any], path: str) -> Operation:
     if not isinstance(waiting, list):
         json_form.refuse(position, "expected a list of operations")
     operation = json_form.message_from_json(Operation, {**content, "operations": []}, path)
-    for index, each in enumerate(waiting):
-        if isinstance(each, dict) and each.get("operation") == "ask":
+    for index, item in enumerate(waiting):
+        if isinstance(item, dict) and item.get("operation") == "ask":
             json_form.refuse(f"{position}[{index}]", "an approval cannot ask for another")
-        operation.ask_approval.operations.append(from_json(each, f"{position}[{index}]"))
+        operation.ask_approval.operations.append(from_json(item, f"{position}[{index}]"))
     return operation
 
 
@@ -87,8 +87,8 @@ def _escape_names(message: Any) -> None:
     for field, content in message.ListFields():
         escape = _ESCAPES.get(f"{message.DESCRIPTOR.name}.{field.name}", _ESCAPES.get(field.name))
         if field.name in _WITH_NAMES and field.message_type is not None:
-            for each in content if is_repeated(field) else [content]:
-                _escape_names(each)
+            for item in content if is_repeated(field) else [content]:
+                _escape_names(item)
         elif escape is not None:
             with suppress_codes(Code.BAD_TWIN_ID, Code.BAD_PATH, Code.BAD_RELATIONSHIP):
                 if is_repeated(field):

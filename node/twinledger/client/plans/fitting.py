@@ -46,8 +46,8 @@ def fits(operation: Operation, model: ResolvedModel) -> bool:
             value_type = _type_of(model, Slot.SERIES, batch.series)
             if value_type and not (batch.doubles and value_type.text == "double"):
                 numbers = (batch.doubles or batch.ints) if value_type.text in NUMERIC else ()
-                for each in (min(numbers), max(numbers)) if numbers else batch_values(batch):
-                    value_type.conform(each)
+                for value in (min(numbers), max(numbers)) if numbers else batch_values(batch):
+                    value_type.conform(value)
     except LedgerError:
         return False
     return True

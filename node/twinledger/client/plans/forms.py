@@ -128,7 +128,7 @@ class Forms:
         """Returns whether a twin stores an object in another form, by any node's word."""
         if twin_id in self._reshaped:
             return True
-        if not is_thorough and all(self._alike[each] >= _ALIKE for each in changed):
+        if not is_thorough and all(self._alike[twin_id] >= _ALIKE for twin_id in changed):
             return False
         if len(self._alike) >= _REMEMBERED_MAX:
             self._alike.clear()
@@ -221,7 +221,11 @@ class Forms:
             check_operations(operations, self._session.time.now_us)
             limits = self._session.limits
             room = packing.Room.of(limits)
-            if heights and sum(room.share(packing.Cost.of(it, limits)) for it in operations) > 1:
+            if (
+                heights
+                and sum(room.share(packing.Cost.of(operation, limits)) for operation in operations)
+                > 1
+            ):
                 raise LedgerError(Code.TOO_LARGE, "with each object written whole")
         height = min(heights, default=0)
         return replace(plan, operations=(*operations,), height=height, models=(*models,)), do_fit
@@ -275,7 +279,7 @@ def changed_objects(message: Any) -> set[str]:
 
 def _off_globe(message: Any) -> set[tuple[str, str]]:
     named = (change for change in message.changes[:] if change.path.endswith("/coordinates"))
-    return {(message.twin_id, each.path) for each in named if objects.may_be_off_globe(each)}
+    return {(message.twin_id, change.path) for change in named if objects.may_be_off_globe(change)}
 
 
 def _creates(transaction: Sequence[Operation], twin_id: str) -> bool:

@@ -80,8 +80,10 @@ def _renumbered(old: ComplexSchema, new: ComplexSchema) -> list[tuple[object, st
         from_message(value.value): value.name for value in new.enum.values
     }
     kept = {*was.values()} & {*becomes.values()}
-    changed = [(it, name, becomes[it]) for it, name in was.items() if becomes.get(it, name) != name]
-    return [each for each in changed if not kept.isdisjoint(each[1:])]
+    changed = [
+        (key, name, becomes[key]) for key, name in was.items() if becomes.get(key, name) != name
+    ]
+    return [change for change in changed if not kept.isdisjoint(change[1:])]
 
 
 def _items(

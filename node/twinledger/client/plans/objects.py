@@ -49,7 +49,7 @@ def reshaped(transaction: Sequence[Operation], twin_id: str, twin: Twin | None) 
     ]
     own = [_message(operation) for operation in result if changed_twin(operation) == twin_id]
     for message in own:
-        meant = [it for it in getattr(message, "changes", ()) if isinstance(it, Change)]
+        meant = [change for change in getattr(message, "changes", ()) if isinstance(change, Change)]
         changes = [new for change in meant for new in _apply(deepcopy(change), stored, twin)]
         if changes != meant:
             del message.changes[:]
@@ -68,10 +68,15 @@ def reshaped(transaction: Sequence[Operation], twin_id: str, twin: Twin | None) 
 
 def check_geometries(transaction: Sequence[Operation], twin_id: str, twin: Twin | None) -> None:
     """Does what `check_positions` does, for each object whose field `coordinates` is set."""
-    values = {f"{it.section}/{it.path}": it.value for it in (twin.properties if twin else ())}
+    values = {
+        f"{prop.section}/{prop.path}": prop.value for prop in (twin.properties if twin else ())
+    }
     own = [_message(operation) for operation in transaction if changed_twin(operation) == twin_id]
-    for each in own:  # the history keeps a position that a later operation replaces
-        _check_step([it for it in getattr(each, "changes", ()) if isinstance(it, Change)], values)
+    for step in own:  # the history keeps a position that a later operation replaces
+        _check_step(
+            [change for change in getattr(step, "changes", ()) if isinstance(change, Change)],
+            values,
+        )
 
 
 def _check_step(changes: Sequence[Change], values: _Stored) -> None:
@@ -84,10 +89,16 @@ def _check_step(changes: Sequence[Change], values: _Stored) -> None:
     ):
         names = ("type", "coordinates", "unit")
         fields = {name: path.removesuffix("coordinates") + name for name in names}
-        with_crs = (f"{k}/".rpartition("/crs/")[0] for k, it in values.items() if it is not None)
-        if not any(path.startswith(f"{each}/") for each in with_crs if "/" in each):
+        with_crs = (
+            f"{k}/".rpartition("/crs/")[0] for k, value in values.items() if value is not None
+        )
+        if not any(path.startswith(f"{parent}/") for parent in with_crs if "/" in parent):
             check_positions(
-                {k: values[it] for k, it in fields.items() if values.get(it) is not None}
+                {
+                    k: values[field_path]
+                    for k, field_path in fields.items()
+                    if values.get(field_path) is not None
+                }
             )
 
 

@@ -243,6 +243,6 @@ class TimeChecks:
 
 
 def _value_times(twin: Twin) -> list[tuple[str, int]]:
-    origins = [(f"{each.section}/{each.path}", each.origin) for each in twin.properties]
+    origins = [(f"{prop.section}/{prop.path}", prop.origin) for prop in twin.properties]
     origins += [(content.path, content.origin) for content in twin.contents if not content.erased]
     return [(path, origin.effective_time_us) for path, origin in origins]

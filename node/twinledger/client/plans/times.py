@@ -90,7 +90,7 @@ def _repeated(part: TwinKey, times_us: Sequence[int], recorded_us: Iterable[int]
     if repeated := distinct.intersection(recorded_us):
         verb = "already has a sample"
     elif len(distinct) < len(times_us):
-        repeated = {each for each, count in Counter(times_us).items() if count > 1}
+        repeated = {time_us for time_us, count in Counter(times_us).items() if count > 1}
         verb = "gets several samples"
     else:
         return None

@@ -37,7 +37,11 @@ class Privacy(NamedTuple):
         if isinstance(readers, str):
             raise LedgerError(Code.BAD_REQUEST, f"readers is a list, such as [{readers!r}]")
         named = set(readers or ())
-        read_readers(sorted(it for it in named if it != EVERY_MEMBER and not is_custodian(it)))
+        read_readers(
+            sorted(
+                reader for reader in named if reader != EVERY_MEMBER and not is_custodian(reader)
+            )
+        )
         named_holders(named)
         return cls(tuple(sorted(named)), None if keep is None else keep_days(keep), copies)
 

@@ -93,7 +93,7 @@ class SegmentTransport:
 
         async def has_changed(node: RemoteNode, timeout_seconds: float) -> bool:
             answer = await node.segments.GetWriteTerms(request, timeout=timeout_seconds)
-            return answer.all_changed or any(first <= each <= last for each in answer.changed)
+            return answer.all_changed or any(first <= changed <= last for changed in answer.changed)
 
         if any(await trusted_answers(self._session, has_changed, encode, seconds)):
             detail = f"it was written as of block {segment.as_of}"
@@ -232,7 +232,7 @@ class SegmentTransport:
                 if failures[-1].code not in _FAULTS_OF_ONE_NODE:
                     raise failures[-1]
             if not await patience.pause(failures):
-                raise min(failures, key=lambda each: each.code is Code.CONNECTION_LOST)
+                raise min(failures, key=lambda error: error.code is Code.CONNECTION_LOST)
 
 
 async def _upload(

@@ -31,7 +31,7 @@ async def read_custody(reads: Reads, twin_id: str, limit: int = 0, before: int =
     record = CustodyRecord.decode(raw)
     last = min(record.entries, before - 1) if before else record.entries
     earlier = max(last - limit, 0)
-    keys = [entry_key(checked, each + 1) for each in range(earlier, last)]
+    keys = [entry_key(checked, index + 1) for index in range(earlier, last)]
     records = await _records(reads, keys) if keys else {}
     if not all(map(records.get, keys)):  # the right to read has ended meanwhile
         raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
@@ -46,7 +46,7 @@ async def custodians(reads: Reads, twin_ids: Sequence[str]) -> dict[str, Custody
     for start in range(0, len(twin_ids), _TWINS_AT_ONCE):
         group = [*map(TwinId, twin_ids[start : start + _TWINS_AT_ONCE])]
         records = await _records(
-            reads, [key(it) for it in group for key in (twin_key, custody_key)]
+            reads, [key(twin_id) for twin_id in group for key in (twin_key, custody_key)]
         )
         for twin_id in group:
             raw_twin = records.get(twin_key(twin_id))

@@ -398,7 +398,7 @@ class LightClient:
                 raise
             # No node has a newer head, so too few members sign. Use the highest uncertified height
             # reported, because a single node could understate it.
-            newest = max(heads, key=lambda each: each.trust.size)
+            newest = max(heads, key=lambda head: head.trust.size)
             uncertified = max(head.uncertified_height for head in heads)
             return replace(newest, uncertified_height=uncertified)
 

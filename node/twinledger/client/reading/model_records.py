@@ -32,9 +32,9 @@ async def completed(
     """Returns models together with all that they need, the needed first."""
     needs: dict[str, tuple[str, ...]] = {}
     while unread := [record for record in records if record not in needs]:
-        needs |= {each: read_model(records[each].model).needs for each in unread}
-        wanted = sorted({need for each in unread for need in needs[each]} - records.keys())
+        needs |= {model_id: read_model(records[model_id].model).needs for model_id in unread}
+        wanted = sorted({need for model_id in unread for need in needs[model_id]} - records.keys())
         records |= await reads.models(wanted, timeout_seconds)
-        if absent := [each for each in wanted if each not in records]:
+        if absent := [model_id for model_id in wanted if model_id not in records]:
             raise LedgerError(Code.ANSWER_UNPROVEN, f"the model {absent[0]} was withheld")
-    return {each: records[each] for each in TopologicalSorter(needs).static_order()}
+    return {model_id: records[model_id] for model_id in TopologicalSorter(needs).static_order()}

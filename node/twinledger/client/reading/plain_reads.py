@@ -128,7 +128,7 @@ class PlainReads:
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[list[TwinSummary], str]:
             page = await node.twins.ListTwins(request, timeout=seconds)
-            twins = [TwinSummary.from_message(each, page.height) for each in page.twins]
+            twins = [TwinSummary.from_message(twin, page.height) for twin in page.twins]
             return twins, page.next_after_id
 
         while True:
@@ -166,7 +166,7 @@ class PlainReads:
             request.min_height, request.public_part = self._session.seen.height, True
             response = await node.twins.GetTotals(request, timeout=seconds)
             self._has_met_private |= response.is_private
-            return [totals_from_message(each) for each in response.totals]
+            return [totals_from_message(totals) for totals in response.totals]
 
         return await self._session.read(attempt, timeout_seconds)
 
@@ -177,7 +177,14 @@ class PlainReads:
         if not self._has_met_private:
             return None
         twin = await self.twin(twin_id, timeout_seconds)
-        return next((each for each in twin.private_series if each.name == series), None)
+        return next(
+            (
+                private_series
+                for private_series in twin.private_series
+                if private_series.name == series
+            ),
+            None,
+        )
 
     async def period_totals(self, keys: Sequence[TotalsKey]) -> list[Totals]:
         """Returns the totals of up to a page of periods of one series, given oldest first."""

@@ -219,7 +219,7 @@ def _check_index(outcome_proof: TransactionClaim | OutcomeProof, index: int) -> 
 def check_ascending(after: str, names: Sequence[str], next_start: str) -> None:
     """Raises if a page goes backwards, which would repeat items or never end."""
     order = [text.encode() for text in (after, *names)]
-    if any(one >= other for one, other in pairwise(order)):
+    if any(first >= other for first, other in pairwise(order)):
         raise LedgerError(Code.ANSWER_UNPROVEN, "a page is not in order")
     if next_start and (next_start == after or next_start.encode() < order[-1]):
         raise LedgerError(Code.ANSWER_UNPROVEN, "the next page does not start after this one")

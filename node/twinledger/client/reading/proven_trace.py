@@ -51,7 +51,7 @@ def walk(
     level = list(depths)
     followed = list[TracedRelationship]()
     for depth in range(1, len(twins) + 2):
-        leaving = [each for twin_id in level for each in edges.get(twin_id, ())]
+        leaving = [edge for twin_id in level for edge in edges.get(twin_id, ())]
         followed.extend(edge for _, edge in leaving)
         within = not request.max_depth or depth <= request.max_depth
         level = sorted({end for end, _ in leaving} - depths.keys()) if within else []
@@ -60,8 +60,8 @@ def walk(
             break
     return Trace(
         tuple(
-            TracedTwin(each, twins[each].model, d, twins[each].retired)
-            for each, d in depths.items()
+            TracedTwin(twin_id, twins[twin_id].model, d, twins[twin_id].retired)
+            for twin_id, d in depths.items()
         ),
         tuple(e for e in followed if e.source_id in depths and e.target_id in depths),
         hint.truncated or height < hint.height,
@@ -84,5 +84,5 @@ def _edges(request: twin_service_pb2.TraceRequest, twins: dict[str, Twin]) -> Ed
                 )
                 edges.setdefault(near, []).append((far, traced))
     for leaving in edges.values():
-        leaving.sort(key=lambda each: (each[1].name, each[0]))
+        leaving.sort(key=lambda edge: (edge[1].name, edge[0]))
     return edges

@@ -96,8 +96,10 @@ async def in_order_for_rules(
     Such a rule cannot place a sample that comes after a newer one. Without one, the order of
     recording is the caller's to choose.
     """
-    ordered = {series: in_order_of_time(each) for series, each in samples.items()}
-    if all(ordered[series] is each for series, each in samples.items()):
+    ordered = {
+        series: in_order_of_time(series_samples) for series, series_samples in samples.items()
+    }
+    if all(ordered[series] is series_samples for series, series_samples in samples.items()):
         return samples
     if Feature.SECOND_EDITION.is_in(
         (await session.read(read_consortium, timeout_seconds)).protocol_in_force

@@ -144,7 +144,7 @@ class VerifiedReads:
         async def attempt(node: RemoteNode, seconds: float) -> int:
             height = await read_height_at(node, seconds, time_us)
             if height < later:
-                first, second = [await self._time_of(height + each, seconds) for each in (0, 1)]
+                first, second = [await self._time_of(height + offset, seconds) for offset in (0, 1)]
                 if first <= time_us < second:
                     return height
             raise LedgerError(Code.ANSWER_UNPROVEN, f"block {height} is not the last of that time")
@@ -252,7 +252,9 @@ class VerifiedReads:
             proofs.state([key.encode() for key in keys]), timeout_seconds
         )
         periods = of_periods(keys, {value.key: value.value for value in answer.claim.values}.get)
-        if not any(each.count for each in periods):  # a twin that does not exist has none either
+        if not any(
+            totals.count for totals in periods
+        ):  # a twin that does not exist has none either
             await verified_access.twin_version(self._light, keys[0].twin_id, timeout_seconds)
         return periods
 
@@ -278,7 +280,14 @@ class VerifiedReads:
                 leaf and state_kinds.read_leaf(twin_id, leaf.key, leaf.record)[1],
             )
         twin = await self.complete_twin(twin_id, timeout_seconds)
-        return next((each for each in twin.private_series if each.name == series), None)
+        return next(
+            (
+                private_series
+                for private_series in twin.private_series
+                if private_series.name == series
+            ),
+            None,
+        )
 
     async def trace(
         self, request: twin_service_pb2.TraceRequest, timeout_seconds: float | None
@@ -327,7 +336,9 @@ class VerifiedReads:
             (await self._light.ask(proofs.block(height), timeout_seconds, at_head=False)).claim
         )
         kinds = {event.kind for receipt in proven.receipts for event in receipt.events}
-        if kinds.isdisjoint(FAILURE_KINDS) and all(each.committed for each in proven.receipts):
+        if kinds.isdisjoint(FAILURE_KINDS) and all(
+            receipt.committed for receipt in proven.receipts
+        ):
             return proven
 
         async def attempt(node: RemoteNode, seconds: float) -> Block:

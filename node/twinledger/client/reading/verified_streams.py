@@ -164,11 +164,11 @@ async def watch(
             )
             if not (is_watched or not (twin_ids or prefix) if twin_update.twin_id else segments):
                 raise _unproven(f"it includes {twin_update.twin_id}, which is not watched")
-        indexes = {each.origin.cursor.index for each in updates}
+        indexes = {update.origin.cursor.index for update in updates}
         question = proofs.block_transactions(height, indexes)
         answer = await light.ask(question, min_height=height, at_head=False)
         proven = transactions_of(answer.claim)
-        return [proven_update(each, proven) for each in updates], streams.after_block(height)
+        return [proven_update(update, proven) for update in updates], streams.after_block(height)
 
     begin = after or streams.after_block(await light.height())
     async for update in streams.watch(

@@ -43,7 +43,7 @@ class TwinPolicy:
 
     def to_json(self) -> Any:
         """Returns its JSON form, which has `fleet_rules` and `custodian` only if there are such."""
-        absent = tuple(it for it in ("fleet_rules", "custodian") if not getattr(self, it))
+        absent = tuple(name for name in ("fleet_rules", "custodian") if not getattr(self, name))
         return record_to_json(self, without=absent)
 
     @classmethod

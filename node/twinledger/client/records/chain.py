@@ -56,7 +56,7 @@ class Block:
         """Returns the node's reason why a transaction had no effect; None if it had one."""
         if index < len(self.receipts) and self.receipts[index].committed:
             return None
-        return next((each for each in self.refusals if each.index == index), None)
+        return next((refusal for refusal in self.refusals if refusal.index == index), None)
 
     def firings(self, index: int) -> list[Firing]:
         """Returns the rules that fired or failed after a transaction, with the node's codes."""

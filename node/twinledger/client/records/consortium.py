@@ -54,9 +54,9 @@ class ConsortiumState:
         protocol = Protocol.decode(message.protocol) if message.protocol else GENESIS_PROTOCOL
         consortium = Consortium.decode(message.record)
         # The names are validated because they appear in output and in commands that people copy.
-        for member, each in consortium.peers:
+        for member, peer in consortium.peers:
             names.member(member)
-            names.member(each.node_id)
+            names.member(peer.node_id)
         return cls(consortium, protocol, message.height, (node,))
 
     @property

@@ -105,7 +105,7 @@ def _keys_and_values(twin: Twin) -> Iterator[tuple[str, PropertyValue]]:
         "successor": twin.successor,
     }
     yield from ((key, value) for key, value in own.items() if value)
-    yield from ((f"{each.section}/{each.path}", each.value) for each in twin.properties)
+    yield from ((f"{prop.section}/{prop.path}", prop.value) for prop in twin.properties)
     for link in twin.relationships:
         yield f"relationship/{link.name}/{link.target_id}", dict(link.properties) or True
     for series in twin.series:

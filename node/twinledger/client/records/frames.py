@@ -43,7 +43,9 @@ def _row(record: Any) -> dict[str, Any]:
         return _twin_row(record)
     if isinstance(record, Totals):
         times = {"from": Timestamp(record.from_us), "to": Timestamp(record.to_us)}
-        row = times | {it: getattr(record, it) for it in ("count", "min", "max", "sum", "mean")}
+        row = times | {
+            name: getattr(record, name) for name in ("count", "min", "max", "sum", "mean")
+        }
         return row | ({"gaps": " ".join(map(str, record.gaps))} if record.gaps else {})
     if not is_dataclass(record):
         detail = f"to_frame takes records such as twins, not {type(record).__name__}"

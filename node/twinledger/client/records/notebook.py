@@ -53,7 +53,7 @@ class Panel:
         lines = [f"<p {_LEFT}>{_html(self.title, _TITLE_LENGTH_MAX)}</p>"]
         if rows:
             head = "".join(f"<th {_CELL}>{escape(column)}</th>" for column in self.columns)
-            cells = ("".join(f"<td {_CELL}>{_html(it)}</td>" for it in row) for row in rows)
+            cells = ("".join(f"<td {_CELL}>{_html(cell)}</td>" for cell in row) for row in rows)
             body = "".join(f"<tr>{cell}</tr>" for cell in cells)
             lines.append(f"<table><thead><tr>{head}</tr></thead><tbody>{body}</tbody></table>")
         if more:
@@ -141,8 +141,8 @@ def twin_panel(twin: Twin) -> Panel:
 
 
 def _twin_rows(twin: Twin) -> Iterator[Row]:
-    for each in sorted(twin.properties, key=lambda each: each.section != "reported"):
-        yield _key(f"{each.section}/{each.path}"), _value(each.value), *_origin(each.origin)
+    for prop in sorted(twin.properties, key=lambda each: each.section != "reported"):
+        yield _key(f"{prop.section}/{prop.path}"), _value(prop.value), *_origin(prop.origin)
     for content in twin.contents:
         state = "(erased)" if content.erased else "(private)"
         yield _key(content.path), state, *_origin(content.erasure or content.origin)
@@ -213,10 +213,12 @@ def _receipt_panel(receipt: TransactionReceipt) -> Panel:
     title += ", ".join(filter(None, (receipt.transaction_id.hex(), receipt.code, receipt.detail)))
     rows = (
         (
-            each.kind,
-            f"{twin_name(each.subject)} version {each.version}" if each.version else each.subject,
+            event.kind,
+            f"{twin_name(event.subject)} version {event.version}"
+            if event.version
+            else event.subject,
         )
-        for each in receipt.events
+        for event in receipt.events
     )
     return Panel(title, ("event", "subject"), rows, len(receipt.events))
 

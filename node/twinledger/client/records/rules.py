@@ -245,7 +245,7 @@ def versions_of(name: str, state: Mapping[bytes, bytes], wanted: int) -> Iterato
         parties = {*definition.second.parties}
         left = bool(parties) and parties.isdisjoint(members)
         disabled = left or version <= head.withdrawn or name.partition("/")[0] not in members
-        by = () if disabled else tuple(each for each in accepted if accepted[each] == version)
+        by = () if disabled else tuple(member for member in accepted if accepted[member] == version)
         origin, offer = stored.origin, stored.offered_to
         yield RuleRecord(name, version, head.latest, definition, origin, by, disabled, offer, left)
 

@@ -28,7 +28,7 @@ class Simulation:
         """Converts the protobuf message."""
         receipt = TransactionReceipt.from_message(message.receipt)
         before, after = (
-            {each.twin_id: Twin.from_message(each, height) for each in twins}
+            {twin.twin_id: Twin.from_message(twin, height) for twin in twins}
             for twins, height in (
                 (message.before, receipt.height - 1),
                 (message.after, receipt.height),

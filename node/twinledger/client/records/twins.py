@@ -250,7 +250,7 @@ class TwinSummary:
             commands=tuple(sorted(commands, key=lambda command: command.number)),
             contents=tuple(sorted(contents, key=lambda content: content.path)),
             partial=partial,
-            private_series=tuple(sorted(private_series, key=lambda each: each.name)),
+            private_series=tuple(sorted(private_series, key=lambda series: series.name)),
         )
 
     @classmethod
@@ -358,7 +358,7 @@ class Twin(TwinSummary):
 
     def _values(self, section: Section) -> dict[str, PropertyValue]:
         values: dict[str, PropertyValue] = {
-            each.path: each.value for each in self.properties if each.section is section
+            prop.path: prop.value for prop in self.properties if prop.section is section
         }
         for content in self.opened:
             top, _, path = content.path.partition("/")

@@ -84,7 +84,7 @@ class Checked:
 def models_named(definition: RuleDefinition) -> list[str]:
     """Returns the ids of the models that a rule is for or creates twins of, but no free labels."""
     named = {definition.model, *(action.create.model for action in definition.when.actions)}
-    return sorted(each for each in named if each.startswith(CHECKED_PREFIX))
+    return sorted(model_id for model_id in named if model_id.startswith(CHECKED_PREFIX))
 
 
 def further_models(
@@ -107,7 +107,9 @@ def further_models(
         wanted += map(TwinModel(model_id, models).target_id, names)
     if definition.second.subtypes:
         wanted += later_versions(model_id, parents)[:_VERSIONS_MAX]
-    return sorted({each for each in wanted if each in parents and each not in models})
+    return sorted(
+        {model_id for model_id in wanted if model_id in parents and model_id not in models}
+    )
 
 
 def check_rule(
@@ -304,7 +306,7 @@ class _Checker:
         earlier: list[str] = []
         for assignment in assignments:
             path = assignment.path
-            if any(overlap(path, each) for each in earlier):
+            if any(overlap(path, earlier_path) for earlier_path in earlier):
                 self._report.error(assignment, f"{print_path(path)} is set twice; remove one")
             earlier.append(path)
             result = self.inference.value(assignment.value)

@@ -54,7 +54,7 @@ def resolve_bare_names(
             is_property = True
         else:
             is_series = _is_within(path, series)
-            is_property = any(overlap(path, each) for each in properties)
+            is_property = any(overlap(path, property_path) for property_path in properties)
         if is_series:
             read.read = _as_series(read.read)
         elif not is_property:
@@ -101,7 +101,7 @@ def protect_by_default(
         rule = read_definition(definition)
     except LedgerError:  # the check reports that
         return ()
-    words = [each for each in _PROTECTED_BY_DEFAULT if rule.protectable(each)]
+    words = [path for path in _PROTECTED_BY_DEFAULT if rule.protectable(path)]
     if beyond := _on_related_twins(definition):
         fault = f"its parties cannot protect its {' and '.join(beyond)} on a related twin"
         line = print_protected([word for word in words if word not in beyond])
@@ -120,7 +120,7 @@ def _on_related_twins(definition: RuleDefinition) -> list[str]:
     related_reads = [
         expression.read for expression in reads_of(definition) if relationship_of(expression.read)
     ]
-    if any(own_path(each).startswith(_SERIES) for each in related_reads):
+    if any(own_path(path).startswith(_SERIES) for path in related_reads):
         words.append(READINGS)
     if any(action.set.relationship for action in definition.when.actions):
         words.append(RESULTS)

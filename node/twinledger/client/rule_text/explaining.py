@@ -122,11 +122,11 @@ def _inputs(definition: RuleDefinition) -> Iterator[str]:
     reads = [expression.read for expression in reads_of(definition)]
     condition = definition.require if definition.HasField("require") else definition.when.condition
     tested = [node.read for node in nodes_of(condition)]
-    if any(each.removeprefix(BEFORE).startswith(_SERIES) for each in tested):
+    if any(path.removeprefix(BEFORE).startswith(_SERIES) for path in tested):
         yield from _samples(definition.when)
-    if any(each.startswith(BEFORE) for each in reads):
+    if any(path.startswith(BEFORE) for path in reads):
         yield "Where there is no previous value, the present one stands for it."
-    for name in sorted({relationship_of(each) for each in reads} - {""}):
+    for name in sorted({relationship_of(path) for path in reads} - {""}):
         yield (
             f"It reads the target of the twin's only relationship {print_relationship(name)}, if"
             " that is allowed to the rule's member and to the member that related them."
@@ -222,7 +222,8 @@ class _Words:
     def assignments(self, assignments: Iterable[Assignment]) -> str:
         """Returns the words to follow "sets"."""
         return " and ".join(
-            f"{print_path(each.path)} to {self._value(each.value)}" for each in assignments
+            f"{print_path(assignment.path)} to {self._value(assignment.value)}"
+            for assignment in assignments
         )
 
     def action(self, action: RuleAction) -> str:

@@ -248,7 +248,7 @@ class _Builder:
             first = root.children[0] if root.data == "name" else None
             if first and first not in SECTIONS and (first in RESERVED or name_of(first) in scope):
                 first = None
-        segments = [name_of(each) for each in fields]
+        segments = [name_of(field) for field in fields]
         # Further down, any other name is the key of a map.
         if first and all(map(SEGMENT.fullmatch, segments[first in SECTIONS :])):
             self._read(message, first, segments)
@@ -353,7 +353,7 @@ def _check_call(name: Branch, count: int, *, as_method: bool) -> None:
         advice = "now without ()" if name == "now" else f"items.{name}(x, x > 0)"
         raise TextError(offset, f"{name} is not a function; write {advice}")
     if name not in FUNCTIONS or name in _NOT_CALLED:
-        known = [each for each in FUNCTIONS if each.isidentifier() and each not in _NOT_CALLED]
+        known = [name for name in FUNCTIONS if name.isidentifier() and name not in _NOT_CALLED]
         hint = suggestion(name, [*known, *_MACROS]) or f"; use one of {', '.join(sorted(known))}"
         raise TextError(offset, f"there is no function {cite(name)}{hint}", "unknown functions")
     function = FUNCTIONS[name]

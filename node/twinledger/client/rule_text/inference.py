@@ -379,6 +379,8 @@ def _mismatch(function: Function, arguments: Sequence[Type]) -> str:
     near = [
         signature for signature in function.signatures if signature.parameters[:1] == (kinds[0],)
     ]
-    taken = ", ".join(f"({', '.join(each.parameters)})" for each in near or function.signatures)
+    taken = ", ".join(
+        f"({', '.join(signature.parameters)})" for signature in near or function.signatures
+    )
     name = _SIGNS.get(function.name, function.name)
     return f"{name} cannot take ({shortened(', '.join(kinds), 60)}); give it {taken}"

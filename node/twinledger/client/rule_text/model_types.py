@@ -170,7 +170,7 @@ class TwinModel:
         part = self._parts.get(name)
         if part is not None and part.kind in kinds:
             return name, rest
-        known = [each.replace("/", ".") for each, it in self._parts.items() if it.kind in kinds]
+        known = [path.replace("/", ".") for path, part in self._parts.items() if part.kind in kinds]
         listed = shortened(", ".join(known), 200)
         if part is None and "telemetry" in kinds:  # a value is expected, as in `state == off`
             listed += ", or a text in quotes"

@@ -283,11 +283,11 @@ def _fill_when(when: When, tree: Branch, positions: Positions) -> None:
         token = dead_time.children[-1]
         when.dead_time_us = duration_us(token, token.start_pos)
     has_each = False
-    for each in actions:
+    for action_tree in actions:
         action = when.actions.add()
-        offset = each.meta.start_pos
+        offset = action_tree.meta.start_pos
         positions.mark(action, offset)
-        _FILL_ACTION[each.data](action, positions, *each.children)
+        _FILL_ACTION[action_tree.data](action, positions, *action_tree.children)
         if action.set.each or action.send.each:
             if has_each:
                 advice = "set several properties in one action, or write a second rule"
@@ -376,7 +376,7 @@ def _fill_assignment(assignment: Assignment, tree: Branch, positions: Positions)
     first, *rest = path.children
     if first == "telemetry":
         raise TextError(first.start_pos, "a rule cannot record telemetry; write a property")
-    assignment.path = twin_path(first, [name_of(each) for each in rest])
+    assignment.path = twin_path(first, [name_of(token) for token in rest])
     with _as_ledger_checks(first.start_pos):
         names.path(assignment.path.partition("/")[2], PATH_DEPTH_MAX)
     positions.mark(assignment, first.start_pos)

@@ -96,10 +96,10 @@ def cite(text: str) -> str:
 
 def suggestion(name: str, known: Iterable[str]) -> str:
     """Returns the words that propose the nearest known name, or nothing if none is near."""
-    by_lower_case = {each.lower(): each for each in known}
+    by_lower_case = {name.lower(): name for name in known}
     wanted = name[:_CITED_LENGTH_MAX].lower()
     pairs = set(pairwise(wanted))
     # A close comparison can take milliseconds, and a model can have thousands of names.
-    alike = nsmallest(_COMPARED_MAX, by_lower_case, lambda each: len(pairs ^ set(pairwise(each))))
+    alike = nsmallest(_COMPARED_MAX, by_lower_case, lambda name: len(pairs ^ set(pairwise(name))))
     near = get_close_matches(wanted, alike, n=1, cutoff=0.7)
     return f" (did you mean {by_lower_case[near[0]]}?)" if near else ""

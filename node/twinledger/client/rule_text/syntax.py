@@ -200,5 +200,7 @@ def _choices(expected: AbstractSet[str]) -> str:
     elif {"IN", "_THEN"} <= expected:
         words = ['"in total"']
         expected = expected - {"IN"}
-    words += sorted({_TERMINALS.get(each, f'"{each.strip("_").lower()}"') for each in expected})
+    words += sorted(
+        {_TERMINALS.get(terminal, f'"{terminal.strip("_").lower()}"') for terminal in expected}
+    )
     return " or ".join(filter(None, [", ".join(words[:-1]), words[-1]]))

@@ -107,10 +107,10 @@ class Traps:
         """A previous value is absent only if the present one is, so both get one warning."""
         reads = {node.read for node in self._nodes}
         guards = (node.arguments[0].read for node in self._nodes if node.call == "has")
-        tested = {each.removeprefix(BEFORE) for each in guards}
+        tested = {path.removeprefix(BEFORE) for path in guards}
         for node in self._nodes:
             path = node.read.removeprefix(BEFORE)
-            if path and not any(f"{each}/".startswith(f"{path}/") for each in tested):
+            if path and not any(f"{tested_path}/".startswith(f"{path}/") for tested_path in tested):
                 tested.add(path)
                 fault = f"{print_read(path)} may be absent, and a transaction that leaves the twin"
                 advice = f"to allow that, begin with !has({print_read(path)}) ||"
@@ -181,7 +181,10 @@ class Traps:
         for node in self._nodes:
             if (path := node.read.removeprefix(BEFORE)).startswith(_SERIES):
                 path = path.removeprefix(_SERIES)
-                reads.setdefault(next((it for it in known if overlap(it, path)), path), node)
+                reads.setdefault(
+                    next((known_path for known_path in known if overlap(known_path, path)), path),
+                    node,
+                )
         if len(reads) > 1:
             (first, _), (second, read), *_ = reads.items()
             fault = f"{print_path(first)} and {print_path(second)} are compared row by row only if"

@@ -79,7 +79,7 @@ def check_operations(operations: Iterable[Operation], now_us: int) -> None:
                 check_clock(batch.series, batch.times_us[0])
         if may_hold_position(operation.SerializeToString()):
             _check_positions(operation)
-            for batch in (each for each in batches if degrees_of(each.series)):
+            for batch in (batch for batch in batches if degrees_of(batch.series)):
                 check_values({batch.series: [*batch.doubles, *batch.ints]})
 
 

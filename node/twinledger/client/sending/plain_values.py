@@ -39,8 +39,8 @@ class PlainValues:
             if operation.HasField("erase_content"):
                 erased.add((operation.erase_content.twin_id, operation.erase_content.path))
             elif operation.HasField("ask_approval"):
-                for each in operation.ask_approval.operations:
-                    self._add(index, each, declared=set())
+                for asked_operation in operation.ask_approval.operations:
+                    self._add(index, asked_operation, declared=set())
             else:
                 self._add(index, operation, declared=erased)
         if is_public:

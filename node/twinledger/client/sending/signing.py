@@ -159,9 +159,9 @@ def _groups(drafts: Sequence[Draft]) -> list[list[Draft]]:
         authors = tuple(map(id, draft.authors)) if draft.has_room_for_paths else draft
         alike.setdefault(authors, []).append(draft)
     return [
-        each[start : start + TRANSACTIONS_MAX]
-        for each in alike.values()
-        for start in range(0, len(each), TRANSACTIONS_MAX)
+        group[start : start + TRANSACTIONS_MAX]
+        for group in alike.values()
+        for start in range(0, len(group), TRANSACTIONS_MAX)
     ]
 
 

@@ -135,7 +135,7 @@ def _in_order(session: Session) -> list[RemoteNode]:
         endpoint = node.endpoint
         return session.spares(endpoint), not session.is_own(endpoint), not session.trusts(endpoint)
 
-    return sorted((node for each in session.nodes.by_address() for node in each), key=rank)
+    return sorted((node for nodes in session.nodes.by_address() for node in nodes), key=rank)
 
 
 def _failure(session: Session, node: RemoteNode, error: Exception) -> LedgerError:

@@ -57,7 +57,7 @@ class Binding(NamedTuple):
         if not self.named or EVERY_MEMBER in self.readers:
             return []
         added = (reader for reader in self.readers if reader not in self.named)
-        return [it for it in added if it.rpartition(":")[0] not in self.named]
+        return [reader for reader in added if reader.rpartition(":")[0] not in self.named]
 
     @classmethod
     def of(cls, number: int, it: pb.BindingWriteTerms) -> "Binding":
@@ -122,7 +122,7 @@ class SeriesTerms:
 @lru_cache(16_384)
 def _series_terms(name: str, raw: bytes) -> SeriesTerms:
     it = pb.SeriesWriteTerms.FromString(raw)
-    bindings = tuple(Binding.of(*each) for each in enumerate(it.bindings))
+    bindings = tuple(Binding.of(*numbered) for numbered in enumerate(it.bindings))
     following = Binding.of(len(bindings), it.next) if it.HasField("next") else None
     standing = it.manages, it.restricted, it.has_public, tuple(it.gone_us)
     own = (
@@ -195,7 +195,7 @@ class KnownTerms:
                     del self.twins[twin_id]
         self.unsettled = set()
         for _ in range(_ROUNDS_MAX):
-            outdated = [await self._ask(each) for each in [*self._missing(wanted)] or [[]]]
+            outdated = [await self._ask(page) for page in [*self._missing(wanted)] or [[]]]
             if not (any(outdated) and next(self._missing(wanted), None)):
                 return
         raise LedgerError(Code.COLLECTION_CHANGED, "the twins keep changing")
@@ -296,7 +296,7 @@ async def private_among(
     """Returns those of some series, each with its twin, that take no public samples."""
     known = KnownTerms(session, seconds)
     await known.refresh(by_twin(series))
-    return {it for it in series if known.twins[it[0]].series[it[1]].is_private}
+    return {key for key in series if known.twins[key[0]].series[key[1]].is_private}
 
 
 def by_twin(series: Collection[tuple[str, str]]) -> Wanted:

@@ -60,7 +60,7 @@ class TypedTwins:
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Creates a twin of the model of `reported`, such as `Pump(flow=12.5)`."""
-        lineage = {getattr(each, "MODEL", "") for each in type(reported).__mro__}
+        lineage = {getattr(base, "MODEL", "") for base in type(reported).__mro__}
         if desired is not None and desired.MODEL not in lineage:
             detail = f"{twin_id} would have the model {reported.MODEL}, not {desired.MODEL}"
             raise LedgerError(Code.WRONG_CLASS, detail)

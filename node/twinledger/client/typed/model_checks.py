@@ -90,10 +90,13 @@ class ModelChecks:
         """Warns if the twin has migrated meanwhile, and once if it cannot be read. Never raises."""
         self._height, known = self._session.seen.height, self._twins.get(twin_id)
         events = (event for receipt in receipts for event in receipt.events)
-        own = {each.version for each in events if each.subject == twin_id and each.version}
+        own = {event.version for event in events if event.subject == twin_id and event.version}
         if not own or (known is not None and known.model is None):
             return
-        if known is not None and sum(it > known.version for it in own) == max(own) - known.version:
+        if (
+            known is not None
+            and sum(version > known.version for version in own) == max(own) - known.version
+        ):
             self._note(twin_id, known.model, max(own))
             return
         self._twins.pop(twin_id, None)

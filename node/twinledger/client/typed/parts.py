@@ -266,7 +266,7 @@ class TypedTwin[Shape: Properties]:
     def related[Item](self, relationship: RelationshipType[Item]) -> dict[str, Item]:
         """Returns the ids of a relationship's targets, each with the relationship's properties."""
         self._require_own(relationship)
-        links = (each for each in self.twin.relationships if each.name == relationship.name)
+        links = (held for held in self.twin.relationships if held.name == relationship.name)
         return {link.target_id: relationship.read(link.properties) for link in links}
 
     def _require_own(self, part: _Part) -> None:

@@ -81,7 +81,9 @@ def from_ledger(kind: Any, value: PropertyValue, path: str) -> Any:
     if origin is list and isinstance(value, list):
         return [from_ledger(arguments[0], item, f"{path}[{n}]") for n, item in enumerate(value)]
     if origin is dict and isinstance(value, dict):
-        return {key: from_ledger(arguments[1], it, f"{path}/{key}") for key, it in value.items()}
+        return {
+            key: from_ledger(arguments[1], item, f"{path}/{key}") for key, item in value.items()
+        }
     try:
         if origin is None:
             return _instance(kind, value, path)
@@ -99,7 +101,9 @@ def _instance(kind: type, value: Any, path: str) -> Any:
         known = {name: (attribute, inner) for attribute, name, inner in declared(kind)}
         if value.keys() - known.keys():  # writing it back would drop them
             raise ValueError
-        items = {key: from_ledger(known[key][1], it, f"{path}/{key}") for key, it in value.items()}
+        items = {
+            key: from_ledger(known[key][1], item, f"{path}/{key}") for key, item in value.items()
+        }
         return kind(**{known[key][0]: item for key, item in items.items()})
     if issubclass(kind, Enum) and type(value) in (int, str):
         return kind(value)

@@ -47,13 +47,13 @@ def bind_operations(needed: Mapping[Series, Binding]) -> list[Operation]:
 def notes_of(operations: Iterable[Operation], known: KnownTerms) -> list[Finding]:
     """Returns what a writer may not expect of such operations."""
     notes = []
-    for each in (operation.bind_series for operation in operations):
-        for series in each.series:
-            terms = known.twins[each.twin_id].series[series]
-            subject = f"{each.twin_id}'s {series}"
+    for bind_series in (operation.bind_series for operation in operations):
+        for series in bind_series.series:
+            terms = known.twins[bind_series.twin_id].series[series]
+            subject = f"{bind_series.twin_id}'s {series}"
             if terms.has_public and not terms.bindings:
                 text = f"{subject} becomes private. Its earlier samples stay public for ever."
-                notes.append(Finding("STAYS_PUBLIC", text, Weight.NOTE, twin=each.twin_id))
+                notes.append(Finding("STAYS_PUBLIC", text, Weight.NOTE, twin=bind_series.twin_id))
     return notes
 
 
@@ -138,9 +138,9 @@ class Binder:
     async def check_identities(self, named: Iterable[str] | None) -> None:
         """Refuses a mistyped reader, since the right one could never get these samples later."""
         queued = [operation for transaction in self._transactions for operation in transaction]
-        readers = {it for operation in queued for it in operation.bind_series.readers}
+        readers = {reader for operation in queued for reader in operation.bind_series.readers}
         for reader in sorted(
-            it for it in readers.intersection(named or ()) if it.startswith(_IDENTITY)
+            reader for reader in readers.intersection(named or ()) if reader.startswith(_IDENTITY)
         ):
             name = reader.removeprefix(_IDENTITY)
             if not await self._exists(name):
@@ -164,10 +164,10 @@ class Binder:
 
         It leaves out the `skipped` twins.
         """
-        for each in [*self._transactions][: 1 if only_first else None]:
+        for transaction in [*self._transactions][: 1 if only_first else None]:
             left = [
                 operation
-                for operation in self._left(each)
+                for operation in self._left(transaction)
                 if operation.bind_series.twin_id not in skipped
             ]
             rejection = await self._doubt(left) if left else None
@@ -239,7 +239,7 @@ class Binder:
         if transaction and _needs_less_work(rejection):
             self._transactions.append([failed])
         elif rejection.code in _OF_READERS:
-            waiting = (operation for each in self._transactions for operation in each)
+            waiting = (operation for transaction in self._transactions for operation in transaction)
             alike = [
                 operation
                 for operation in waiting

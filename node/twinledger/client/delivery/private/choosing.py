@@ -62,7 +62,9 @@ class Chooser(NamedTuple):
         """Returns READERS_DIFFER unless this writer's sample of a time may go into a binding."""
         if self.names(binding) or self.privacy.takes_existing_terms:
             return None
-        named_from_us = [it.from_us for it in terms.bindings if it.owner and self.names(it)]
+        named_from_us = [
+            binding.from_us for binding in terms.bindings if binding.owner and self.names(binding)
+        ]
         if self.is_stream and named_from_us and max(named_from_us) <= time_us:
             return None
         return _differs_in_period(binding)

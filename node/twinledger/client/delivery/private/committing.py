@@ -45,7 +45,7 @@ async def commit_parcels(
     staged_us = clock.now_us + _STAGED_US
     operations = []
     expires_at_us = 0
-    until_us = min(staged_us - MINUTE_US, *(each.until_us for each in parcels))
+    until_us = min(staged_us - MINUTE_US, *(parcel.until_us for parcel in parcels))
 
     def lifetimes() -> Iterator[float]:
         nonlocal expires_at_us

@@ -53,7 +53,7 @@ async def send_corrections(
     signers = [*filter(None, [own]), *(author for author in authors if author.name in others)]
     known = KnownTerms(writer.session, seconds, [*others, *writer.sender.co_authors], corrects=True)
     left = sorted(
-        changes, key=lambda it: (it[1].time_us // DAY_US, it[0], it[1].time_us // HOUR_US)
+        changes, key=lambda pair: (pair[1].time_us // DAY_US, pair[0], pair[1].time_us // HOUR_US)
     )
     receipts: list[TransactionReceipt] = []
 
@@ -86,9 +86,9 @@ def _target(terms: SeriesTerms, slot: int, change: SampleChange, now_us: int) ->
         return Fault(Code.SERIES_NOT_BOUND)
     if first.erased or change.time_us < first_kept_day(first.keep_days, now_us) * DAY_US:
         return ERASED
-    for each in (first, *later):
-        if each and each.from_us == first.from_us and not each.closed:
-            return refusal_of(each) if each.refusal else each
+    for binding in (first, *later):
+        if binding and binding.from_us == first.from_us and not binding.closed:
+            return refusal_of(binding) if binding.refusal else binding
     return Fault(Code.SERIES_NOT_BOUND)
 
 
@@ -113,7 +113,7 @@ def _parcels(
 ) -> Iterator[Parcel]:
     """Yields parcels, each with the next few notes."""
     twin = known.twins[twin_id]
-    for (binding, day), alike in groupby(notes, lambda it: (it[0], it[1][0] // DAY_US)):
+    for (binding, day), alike in groupby(notes, lambda pair: (pair[0], pair[1][0] // DAY_US)):
         slot = KeyParts(twin.number, twin.series[series].number, binding.number).key
         parts = [dict[int, Leaf]()]
         size = 0
@@ -126,5 +126,5 @@ def _parcels(
             parts[-1].setdefault(key, Leaf(key)).notes.append(note)
         for part in parts:
             yield Parcel(
-                binding, day, known.height, twin.until_us, [part[it] for it in sorted(part)]
+                binding, day, known.height, twin.until_us, [part[key] for key in sorted(part)]
             )

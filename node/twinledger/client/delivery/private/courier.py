@@ -89,7 +89,7 @@ class PrivateCourier:
         """Does `read_terms`, and returns the series that stay public. They must get no `runs`."""
         await self.read_terms(wanted)
         unsettled = () if self._privacy.is_asked else self.terms.unsettled
-        return {it for it in unsettled if not self.terms.twins[it[0]].series[it[1]].is_private}
+        return {key for key in unsettled if not self.terms.twins[key[0]].series[key[1]].is_private}
 
     async def read_terms(self, wanted: Wanted) -> None:
         """Reads the terms of some series, as `check` needs them."""
@@ -124,7 +124,7 @@ class PrivateCourier:
         sorter.add(self.runs)
         if sorter.refused and self._is_strict:
             raise sorter.refused[0].error
-        needed = {it: new for it, new in sorter.needed.items() if it not in self._failures}
+        needed = {key: new for key, new in sorter.needed.items() if key not in self._failures}
         self.binds = bind_operations(needed)
         self._binder = Binder(self._writer, self._seconds, is_strict=self._is_strict)
         await self._binder.plan(self.binds)

@@ -54,7 +54,9 @@ class LegScreen:
             refused += [Refusal(picked(run, indexes), error) for indexes, error in barred]
             if not barred:
                 kept.append(run)
-            elif left := {*range(len(run.samples))}.difference(*(it for it, _ in barred)):
+            elif left := {*range(len(run.samples))}.difference(
+                *(series_bars for series_bars, _ in barred)
+            ):
                 kept.append(picked(run, sorted(left)))
         if len(self._clear_us) > _REMEMBERED_MAX:
             self._clear_us = {}
@@ -101,7 +103,9 @@ async def _ask(
     while page := asked[len(legs) : len(legs) + _ASKED_MAX]:
         call = partial(_answer_of, pb.FindOpenLegsRequest(legs=page))
         answers = await trusted_answers(session, call, lambda _: b"", seconds)
-        legs += (max(each, key=lambda it: it.before_us) for each in zip(*answers, strict=False))
+        legs += (
+            max(alike, key=lambda answer: answer.before_us) for alike in zip(*answers, strict=False)
+        )
     return legs
 
 

@@ -28,13 +28,13 @@ async def refused_series(
 
     The `waiting` series are about to be private, so their twins count as having private data.
     """
-    unknown = {each for each in public if each not in session.public_series}
+    unknown = {key for key in public if key not in session.public_series}
     if not unknown or current_consent().public:
         return {}
-    refusals = await private_names(session, [(it[0], SERIES + it[1]) for it in unknown], seconds)
+    refusals = await private_names(session, [(key[0], SERIES + key[1]) for key in unknown], seconds)
     refused = {(twin, path.removeprefix(SERIES)): error for (twin, path), error in refusals.items()}
     turning = {twin_id for twin_id, _ in waiting}
-    beside_waiting = [each for each in unknown - refused.keys() if each[0] in turning]
+    beside_waiting = [key for key in unknown - refused.keys() if key[0] in turning]
     for twin_id, name in await _new_among(session, beside_waiting, seconds):
         refused[twin_id, name] = new_name_refusal((twin_id, SERIES + name))
     if len(session.public_series) > _REMEMBERED_MAX:
@@ -51,4 +51,4 @@ async def _new_among(
         return []
     known = KnownTerms(session, seconds, binds=True)
     await known.refresh(by_twin(series))
-    return [each for each in series if known.twins[each[0]].series[each[1]].is_new_and_public]
+    return [key for key in series if known.twins[key[0]].series[key[1]].is_new_and_public]

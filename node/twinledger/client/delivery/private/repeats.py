@@ -29,7 +29,10 @@ async def checked_times(
     """Warns before a block that sends samples. They count as written unless it fails."""
     checks = writer.planner.private_time_checks or _PrivateChecks(writer.session)
     writer.planner.private_time_checks = checks
-    times = {(twin_id, SERIES + name): each.times_us for name, each in samples.items()}
+    times = {
+        (twin_id, SERIES + name): series_samples.times_us
+        for name, series_samples in samples.items()
+    }
     try:
         with redirected(lambda _: None):  # the gaps of its reads do not concern a writer
             findings = await checks.of_times(times, seconds, dry_run=dry_run)

@@ -63,7 +63,7 @@ class PrivateWrite:
 
     async def check(self, samples: Samples, *, dry_run: bool = False) -> Outlook:
         """Raises unless all of one or more samples would count. No value leaves this process."""
-        for value in (each for each in samples.values if type(each) in (list, dict)):
+        for value in (value for value in samples.values if type(value) in (list, dict)):
             from_wire(to_message(value), self._writer.session.limits)
         check_samples(self._names[1], min(samples.times_us), samples.values)
         self._courier.left()

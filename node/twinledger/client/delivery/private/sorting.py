@@ -195,24 +195,30 @@ class Sorter:
         ahead_us = self._known.time_us + SAMPLE_LEAD_US_MAX + 1
 
         def period(time_us: int) -> _Period:
-            of_time = [it for it in planned.bindings if it.from_us <= time_us < it.to_us]
-            if any(time_us in each for each in gone):
-                is_old = of_time and not any(it.erased for it in planned.bindings)
+            of_time = [
+                binding
+                for binding in planned.bindings
+                if binding.from_us <= time_us < binding.to_us
+            ]
+            if any(time_us in span for span in gone):
+                is_old = of_time and not any(binding.erased for binding in planned.bindings)
                 return _Period(too_old(of_time[-1].keep_days) if is_old else ERASED)
             if time_us >= ahead_us:
                 return _Period(_AHEAD)
-            if binding := next((it for it in reversed(of_time) if not it.closed), None):
+            if binding := next(
+                (binding for binding in reversed(of_time) if not binding.closed), None
+            ):
                 if binding.refusal:
                     return _Period(refusal_of(binding))
                 mismatch = chooser.mismatch(planned, binding, time_us)
                 return _Period(mismatch) if mismatch else self._period(terms, binding)
-            return _Period(ERASED if any(it.erased for it in of_time) else unbound)
+            return _Period(ERASED if any(binding.erased for binding in of_time) else unbound)
 
-        spans = [*gone, *(range(it.from_us, it.to_us) for it in planned.bindings)]
+        spans = [*gone, *(range(binding.from_us, binding.to_us) for binding in planned.bindings)]
         borders_us = sorted({ahead_us, *(end for span in spans for end in (span.start, span.stop))})
         periods = [*map(period, [-1, *borders_us])]
         latest = planned.latest
-        is_taken = any(it.target is latest for it in periods)
+        is_taken = any(period.target is latest for period in periods)
         if chooser.is_stream and latest and is_taken and not chooser.names(latest):
             readers = audience(latest.standing_readers, latest.keep_days)
             text = f"{twin_id}'s {terms.name} is now for {readers}."
@@ -239,7 +245,9 @@ class Sorter:
         values: list[Any] = run.samples.values
         if (model := self._model(binding)) is None:
             if float in (types := types_of(values)) and int in types:
-                values = [double_if_equal(it) if type(it) is int else it for it in values]
+                values = [
+                    double_if_equal(value) if type(value) is int else value for value in values
+                ]
             return key, run, values, _weight(values)
         stored = []
         misfits = dict[int, LedgerError]()
@@ -250,7 +258,7 @@ class Sorter:
                 misfits[index] = next(iter(misfits.values()), error)
         if misfits:
             self.refused.append(Refusal(picked(run, [*misfits]), next(iter(misfits.values()))))
-            run = picked(run, [each for each in range(len(values)) if each not in misfits])
+            run = picked(run, [index for index in range(len(values)) if index not in misfits])
         return key, run, stored, _weight(stored)
 
 

@@ -195,7 +195,9 @@ class RuleCache:
         self.only_raising = {
             record.id for record, definition in definitions if definition.only_raises
         }
-        self.following = {name for _, each in definitions for name in each.relationships}
+        self.following = {
+            name for _, definition in definitions for name in definition.relationships
+        }
         self.related_names = {
             expressions.related_path(path)[1].split("/")[1]
             for record, definition in definitions
@@ -203,7 +205,7 @@ class RuleCache:
             if record.kind == "require" and path.startswith(expressions.RELATED)
         }
         readers = {"record": self.on_series or self.on_durations, "put_content": self.on_properties}
-        self.unseen_kinds = {kind for kind, each in readers.items() if each}
+        self.unseen_kinds = {kind for kind, kind_readers in readers.items() if kind_readers}
         self.scopes = {rule.definition.twin_id or rule.definition.model for rule in rules}
 
     def give_up(self) -> None:
@@ -292,7 +294,7 @@ async def all_rules(reads: Reads, timeout_seconds: float | None) -> "list[rule_r
 def read_along(definition: "rule_definitions.Definition") -> set[str]:
     """Returns the relationships whose only target a rule reads."""
     related = (path for path in definition.paths if path.startswith(expressions.RELATED))
-    return {expressions.related_path(each)[0] for each in related}
+    return {expressions.related_path(path)[0] for path in related}
 
 
 def escape_untrusted(name: str) -> str:

@@ -33,7 +33,7 @@ async def of_rule(cache: RuleCache, book: Rulebook, rule: RuleRecord) -> list[Fi
         *((rule, other) for other in others),
         *((other, rule) for other in others),
     ]
-    effects = [(*pair, *each) for pair in pairs for each in _awaited(*pair)]
+    effects = [(*pair, *awaited) for pair in pairs for awaited in _awaited(*pair)]
     return first_few(
         [
             Finding("RULE_PITFALL", _text(setter, waiter, action, path), rule=waiter.id, path=path)
@@ -110,7 +110,7 @@ def _text(setter: RuleRecord, waiter: RuleRecord, action: RuleAction, path: str)
         twin = f"{'each' if action.set.each else 'the'} twin related by {print_relationship(name)}"
     effect = "does not fire" if waiter.edition == 1 else "fails instead of firing"
     remedy = f'Give {waiter.name} a duration, as in "when ... for 1s"'
-    if any(each.startswith(BEFORE) for each in read_definition(waiter.definition).expression.paths):
+    if any(path.startswith(BEFORE) for path in read_definition(waiter.definition).expression.paths):
         remedy += ", and a condition without before"
     return escape_untrusted(f"{setter.id} sets {print_read(path)} on {twin}") + (
         f", and {waiter.id} waits for that value. An effect fires no rule, so on such a twin"

@@ -95,7 +95,7 @@ def _by_writer(findings: list[Finding]) -> list[Finding]:
     merged = []
     for first, *rest in groups.values():
         if rest:
-            paths = abbreviated_list([it.fields["path"] for it in (first, *rest)])
+            paths = abbreviated_list([finding.fields["path"] for finding in (first, *rest)])
             text = first.replace(first.fields["path"], paths, 1)
         merged.append(Finding(first.code, text, **first.fields) if rest else first)
     return merged
@@ -120,7 +120,7 @@ def _of_twin(before: Excerpt, after: Excerpt, old: Standing, new: Standing) -> I
     if (old.owner, old.model) != (new.owner, new.model):
         both = before.book.binding(old), rules
         definitions = (
-            {name: version.definition for name, version in each.items()} for each in both
+            {name: version.definition for name, version in versions.items()} for versions in both
         )
         yield from ended_and_started(old, new, *definitions)
     lost = {name for name, _ in before.twins[old.id].links.keys() - twin.links.keys()}
@@ -133,7 +133,8 @@ def _of_twin(before: Excerpt, after: Excerpt, old: Standing, new: Standing) -> I
             if relationship in lost
         ]
         texts = [
-            f"raises the alarm {NOTICE_UNRELATED} on {new.id}, which loses a {it}" for it in names
+            f"raises the alarm {NOTICE_UNRELATED} on {new.id}, which loses a {name}"
+            for name in names
         ]
         if old.model != new.model:
             texts += [f"has terms, so the migration of {new.id} raises the alarm {NOTICE_MIGRATED}"]
@@ -211,7 +212,7 @@ def _of_fleet_rules(
         ("FLEET_RULE_ENDS", "ends", earlier, later),
         ("FLEET_RULE_STARTS", "starts", later, earlier),
     ):
-        for owner, rule in (each for each in rules if each not in others):
+        for owner, rule in (rule for rule in rules if rule not in others):
             may = "may" if rule.effect is Effect.GRANT else "may not"
             part = f"at and below {rule.path}" if rule.path else "the whole twin"
             text = f"The {cause} {verb} a fleet right of {escape_untrusted(owner)} for {new.id}:"

@@ -88,7 +88,11 @@ class Excerpt:
     def access(self, twin: Standing) -> Access:
         """Returns what decides on access to a twin."""
         names = self.book.fleet_names(twin.model)
-        fleet = {name: it for name, it in self.fleets.get(twin.owner, {}).items() if name in names}
+        fleet = {
+            name: policy
+            for name, policy in self.fleets.get(twin.owner, {}).items()
+            if name in names
+        }
         policy = self.twins[twin.id].policy if twin.id else NO_POLICY
         owner = MemberName(twin.owner)
         whole = policy.with_fleet(fleet, self.now_us)
@@ -111,7 +115,7 @@ class Excerpt:
 
 def _apply(excerpt: Excerpt, kind: str, body: Any, member: str) -> None:
     if kind == "register_model":
-        owners = {it for rule in excerpt.book.rules.values() for it in rule.accepted_by}
+        owners = {member for rule in excerpt.book.rules.values() for member in rule.accepted_by}
         excerpt.expected |= {Standing("", owner, body.model.id) for owner in owners}
     elif kind == "create_twin":
         excerpt.expected.add(Standing("", member, body.model))

@@ -52,7 +52,9 @@ def faults(excerpt: Excerpt, running: Collection[tuple[str, str]]) -> Iterator[F
     """
     book = excerpt.book
     gone = ended(excerpt.identities.values(), excerpt.now_us)
-    model_of = cache(lambda it: TwinModel(it, book.models) if it in book.models else None)
+    model_of = cache(
+        lambda model_id: TwinModel(model_id, book.models) if model_id in book.models else None
+    )
     yield from _omissions(excerpt)
     for future in sorted(excerpt.expected):
         for rule in book.binding(future).values():
@@ -187,7 +189,7 @@ class _Bound:
         # A grant replaces the earlier one, so it must have all that the rule needs there.
         needs = needs_of(rule.definition) if not right.relater else ()
         part = right.path, twin is not self._twin
-        alike = (it.permission for it in needs if (it.path, bool(it.relationship)) == part)
+        alike = (need.permission for need in needs if (need.path, bool(need.relationship)) == part)
         words = to_json(reduce(or_, alike, right.permission))
         to = f"member:{member}:operator"
         step = Step.GRANT_ACCESS.inline(twin=twin_id, subject=to, permission=words, path=right.path)
@@ -268,7 +270,9 @@ def _omissions(excerpt: Excerpt) -> Iterator[Finding]:
         parents = excerpt.book.ancestry(*wanted)
         copies = [record.definition for record in own]
         for rule in own:
-            if omitted := [it for it in left_out(rule.definition, parents, copies) if it in wanted]:
+            if omitted := [
+                name for name in left_out(rule.definition, parents, copies) if name in wanted
+            ]:
                 text = f"The rule {rule.id}, which {member} has accepted,"
                 text += f" {omission(rule.definition, omitted)}."
                 yield Finding("RULE_OMITS_MODEL", text, rule=rule.id, model=" ".join(omitted))

@@ -53,7 +53,7 @@ def failures(firings: Iterable[Firing], *, simulated: bool = False) -> Iterator[
             groups.setdefault((firing.rule, firing.code, origin), []).append(firing)
     fails, takes = ("would fail", "would take") if simulated else ("failed", "took")
     for (rule, _, origin), alike in groups.items():
-        by_twin = {each.related_id or each.twin_id: each for each in alike}
+        by_twin = {firing.related_id or firing.twin_id: firing for firing in alike}
         if origin:
             twins = (
                 f"{plural(len(by_twin), 'twin')} related to {origin}: {abbreviated_list(by_twin)}"

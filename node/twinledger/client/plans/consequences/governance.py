@@ -70,7 +70,7 @@ async def examine(
             too few nodes could certify.
     """
     warnings: list[Finding] = []
-    leaving = {each.revoke_identity.identity for each in operations} - {""}
+    leaving = {operation.revoke_identity.identity for operation in operations} - {""}
     deciding: list[Plan] = []
     async with best_effort(session, seconds):
         for operation in operations:
@@ -217,7 +217,9 @@ async def check_removal(session: Session, planned: Plan, seconds: float = math.i
             if able < needed:
                 up = answering_in(status)
                 quorums = map(Quorums.of, (planned.before, planned.after))
-                stops = any(len(up.intersection(it.cosigning)) < it.certifying for it in quorums)
+                stops = any(
+                    len(up.intersection(quorum.cosigning)) < quorum.certifying for quorum in quorums
+                )
                 kind = _TooFewAnswer if stops else _NeedsLeavingNode
                 raise kind(Code.QUORUM_IMPOSSIBLE, detail)
             detail = f"height {certified + 1} waits to be certified, perhaps by that member"
@@ -230,7 +232,7 @@ async def _remaining_node(
 ) -> "tuple[operated_node.OperatedNode, NodeStatus]":
     """Returns the first remaining node that answers, the caller's own first, and its status."""
     own = session.identity.member if session.identity else ""
-    for _, record in sorted(planned.after.nodes, key=lambda each: each[0] != own):
+    for _, record in sorted(planned.after.nodes, key=lambda pair: pair[0] != own):
         try:
             node = operated_node.OperatedNode(session, record.node_id)
             return node, await node.status(timeout_seconds=_STATUS_SECONDS)

@@ -195,7 +195,9 @@ class Lookout:
         if not in_stream:
             cache.unreached = set()
             cache.creating = {}
-        for operation in (it for it in operations if self._concerns(it, _kind_of(it))):
+        for operation in (
+            operation for operation in operations if self._concerns(operation, _kind_of(operation))
+        ):
             cache.unreached.discard(operation.relate.target_id)
             known = cache.creating.get((member, operation.create_twin.model))
             if known is None or operation.create_twin.twin_id in cache.scopes:
@@ -203,7 +205,7 @@ class Lookout:
             findings += known or ()
         if concerned and (cache.stream_reads_left > 0 or not in_stream):
             cache.stream_reads_left -= in_stream
-            models = {each.create_twin.model for each in concerned if in_stream} - {""}
+            models = {operation.create_twin.model for operation in concerned if in_stream} - {""}
             cache.creating |= {(member, name): [] for name in models}  # so no other call reads too
             reads = survey.Survey(self._session, cache, member, in_stream=in_stream)
             findings += await reads.findings(operations, concerned)

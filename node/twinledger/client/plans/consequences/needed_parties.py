@@ -160,11 +160,11 @@ class _Search:
         self._identities: dict[str, IdentityRecord | None] = {}
 
     async def run(self) -> None:
-        removed = sorted(each for each in self._leaving if "/" not in each)
-        own = {each.partition("/")[0] for each in self._leaving}
+        removed = sorted(name for name in self._leaving if "/" not in name)
+        own = {name.partition("/")[0] for name in self._leaving}
         # The own twins come first, so that no other member can use up the time for them.
         owners = sorted(
-            (it.name for it in self._now.consortium.members), key=lambda n: n not in own
+            (member.name for member in self._now.consortium.members), key=lambda n: n not in own
         )
         for owner in [""] if removed else owners:
             asked = self._leaving if len(self._leaving) <= _NAMES_MAX else own
@@ -208,10 +208,16 @@ class _Search:
             self._losses.is_in_doubt |= is_own and bool(page.sign_offs)
             parsed.clear()
             for index, twin in enumerate(page.twins):
-                for each in sign_offs_at(page, index):
-                    is_in_force = in_force(each, self._session.time.now_us)
-                    if is_in_force and await self._is_lost(each.parties, each.required):
-                        where = f"{twin.twin_id} at {each.path}" if each.path else twin.twin_id
+                for stored_sign_off in sign_offs_at(page, index):
+                    is_in_force = in_force(stored_sign_off, self._session.time.now_us)
+                    if is_in_force and await self._is_lost(
+                        stored_sign_off.parties, stored_sign_off.required
+                    ):
+                        where = (
+                            f"{twin.twin_id} at {stored_sign_off.path}"
+                            if stored_sign_off.path
+                            else twin.twin_id
+                        )
                         found.append(where if is_own else f"{where} (owner {owner})")
             request.after_id = page.next_after_id
             if self._is_full(found) or not request.after_id:

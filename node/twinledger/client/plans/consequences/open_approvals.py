@@ -33,10 +33,10 @@ class OpenApprovals(NamedTuple):
         touched = [record for record in self.records if not changed.isdisjoint(record.twins)]
         voided = {
             str(
-                each.number
-            ): f"{each.number} ({escape_untrusted(min(changed.intersection(each.twins)))})"
-            for each in reversed(touched[:_NAMED_MAX])
-            if not await session.read(partial(_is_outdated, each.number))
+                approval.number
+            ): f"{approval.number} ({escape_untrusted(min(changed.intersection(approval.twins)))})"
+            for approval in reversed(touched[:_NAMED_MAX])
+            if not await session.read(partial(_is_outdated, approval.number))
         }
         findings = []
         if voided:

@@ -94,11 +94,11 @@ async def of_removal(cache: RuleCache, member: str) -> list[Finding]:
     staying = set[str]()
     if any(member in record.parties for record in cache.rules):
         agreed = await cache.reads.consortium(None, allow_uncertified=True)
-        staying = {str(each.name) for each in agreed.consortium.members} - {member}
+        staying = {str(member.name) for member in agreed.consortium.members} - {member}
     warnings = []
     for rule in cache.rules:
         if rule.member == member or (member in rule.parties and staying.isdisjoint(rule.parties)):
-            owners = ", ".join(each for each in rule.accepted_by if each != member)
+            owners = ", ".join(other for other in rule.accepted_by if other != member)
             twins = [f"the twins of {owners}"] * bool(owners)
             twins += ["the twins that it has followed"] * rule.has_terms
             if twins:

@@ -67,7 +67,7 @@ async def check(
 
     await read_models(sorted({twin_model, *rule_text.models_named(parsed)}))
     await read_models(rule_text.further_models(parsed, needed, twin_model, parents))
-    series = {each.name for twin in twins for each in twin.series}
+    series = {series.name for twin in twins for series in twin.series}
     series |= {private_series.name for twin in twins for private_series in twin.private_series}
     return await asyncio.to_thread(
         rule_text.check_rule,
@@ -87,4 +87,7 @@ async def check(
 
 def as_findings(version: str, problems: Iterable[Problem]) -> list[Finding]:
     """Returns a warning for each of a version's problems or pitfalls."""
-    return [Finding("RULE_PITFALL", f"{version}: {it.message}", rule=version) for it in problems]
+    return [
+        Finding("RULE_PITFALL", f"{version}: {problem.message}", rule=version)
+        for problem in problems
+    ]

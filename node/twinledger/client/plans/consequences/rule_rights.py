@@ -117,7 +117,7 @@ async def missing_rights(
         links = links_of(twin)
         ids = {twin.id}
         for name in read_definition(definition).relationships:
-            ids.update([target for each, target in links if each == name][:SAMPLED_TWINS])
+            ids.update([target for link_name, target in links if link_name == name][:SAMPLED_TWINS])
         for twin_id in ids - accesses.keys():
             policy = await policy_of(twin_id)
             accesses[twin_id] = access_of(policy, now_us) if policy else None
@@ -140,15 +140,24 @@ def lacking(
         *needs_of(definition),
         *_hindered(definition, access_to(twin_id)),
     ]:
-        targets = [target for each, target in links if each == name] if name else [twin_id]
+        targets = (
+            [target for link_name, target in links if link_name == name] if name else [twin_id]
+        )
         is_read = permission is Permission.READ
         on_each = fan_out is not None and fan_out.relationship == name and not is_read
         # The ledger asks for the right to read one relationship, and not all of that name.
-        paths = [f"{path}/{it}" for each, it in links if path == f"{RELATIONSHIPS}/{each}"]
+        paths = [
+            f"{path}/{target}"
+            for link_name, target in links
+            if path == f"{RELATIONSHIPS}/{link_name}"
+        ]
         for target in targets if on_each or len(targets) == 1 else ():
             if (access := access_to(target)) is None:
                 continue
-            allowed = all(access.decide(caller, permission, it).allowed for it in paths or [path])
+            allowed = all(
+                access.decide(caller, permission, checked_path).allowed
+                for checked_path in paths or [path]
+            )
             is_signed = any(access.sign_offs(permission, path))
             if is_signed or not allowed:
                 needs_no_grant = Need(name, permission, path) in implied_rights(definition)
@@ -156,7 +165,7 @@ def lacking(
                     target, path, permission, is_signed and (allowed or needs_no_grant)
                 )
             elif name and is_read and (maker := links[name, target]) != caller.member:
-                readers = (acting_identity(f"{each}/@") for each in (maker, *buyers))
+                readers = (acting_identity(f"{member}/@") for member in (maker, *buyers))
                 if not any(access.decide(reader, permission, path).allowed for reader in readers):
                     yield MissingRight(target, path, permission, False, maker)
 
@@ -166,7 +175,7 @@ def _hindered(definition: RuleDefinition, access: Access | None) -> list[Need]:
     contract = Contract.of("", read_definition(definition))
     if contract is None or access is None:
         return []
-    paths = [each for each in contract.granted if not is_granted(contract, access, each)]
+    paths = [path for path in contract.granted if not is_granted(contract, access, path)]
     return [Need("", Permission.WRITE, path) for path in paths]
 
 

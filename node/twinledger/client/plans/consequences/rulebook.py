@@ -58,7 +58,7 @@ class Rulebook:
         for rule in [
             record for record in self.rules.values() if record.name == name and not record.disabled
         ]:
-            others = tuple(each for each in rule.accepted_by if each != member)
+            others = tuple(other for other in rule.accepted_by if other != member)
             members = (*others, member) if rule.version == version else others
             self.rules[rule.id] = replace(rule, accepted_by=members)
 
@@ -86,7 +86,7 @@ class Rulebook:
 
     def fleet_names(self, model: str) -> set[str]:
         """Returns the names under which fleet rules cover a model or a label."""
-        return {fleet_name(each) for each in (model, *self.ancestry(model))}
+        return {fleet_name(model_id) for model_id in (model, *self.ancestry(model))}
 
     def is_for(self, rule: RuleVersion, twin_id: str, model: str) -> bool:
         """Returns whether a twin with this id and model is in a rule's scope."""
@@ -103,7 +103,10 @@ class Rulebook:
             if self.is_for(record, twin.id, twin.model)
         ]
         followed = {version.id: version for version in twin.followed}
-        return {it: followed.get(it) or self.rules[it] for it in with_followed(own, [*followed])}
+        return {
+            rule_id: followed.get(rule_id) or self.rules[rule_id]
+            for rule_id in with_followed(own, [*followed])
+        }
 
     def moved(self, twin: Standing, *, owner: str = "", model: str = "") -> Standing:
         """Returns a twin after a transfer or a migration, with the rules that go along."""

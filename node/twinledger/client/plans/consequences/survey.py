@@ -57,7 +57,7 @@ class Survey:
         cache = self._cache
         member = self._member
         before = self._before
-        self._asked = {each.create_twin.twin_id for each in operations}
+        self._asked = {operation.create_twin.twin_id for operation in operations}
         for operation in concerned:
             kind = operation.WhichOneof("kind") or ""
             await self._read_for(kind, getattr(operation, kind), changed_twin(operation))
@@ -70,7 +70,11 @@ class Survey:
         await self._read_surroundings(operations)
         after = before.after(operations, member)
         findings = await rule_changes.remarks(cache, member, operations, before.book, after)
-        changed = {it for it in self._governed if _terms(before, it) != _terms(after, it)}
+        changed = {
+            twin_id
+            for twin_id in self._governed
+            if _terms(before, twin_id) != _terms(after, twin_id)
+        }
         if approvals:
             findings += await approvals.voided(session, changed | rebound(before, after))
         elif changed and not self._in_stream and await cache.has(Feature.SECOND_EDITION):
@@ -159,19 +163,27 @@ class Survey:
 
     async def _read_twins(self, twin_ids: Iterable[str]) -> None:
         cache = self._cache
-        for twin_id in (each for each in twin_ids if each not in self._asked and self._may_read()):
+        for twin_id in (
+            twin_id for twin_id in twin_ids if twin_id not in self._asked and self._may_read()
+        ):
             self._asked.add(twin_id)
             twin = await cache.twin(twin_id)
             if twin and (policy := await rule_rights.visible_policy(cache.reads, twin_id)):
-                series = {f"telemetry/{each.name}": each for each in twin.series}
-                values = {f"{each.section}/{each.path}": each.value for each in twin.properties}
+                series = {
+                    f"telemetry/{twin_series.name}": twin_series for twin_series in twin.series
+                }
+                values = {f"{prop.section}/{prop.path}": prop.value for prop in twin.properties}
                 self._before.twins[twin_id] = TwinState(
                     await cache.standing(self._before.book, twin),
                     twin.model,
                     rule_rights.own_policy(policy),
-                    values | {path: each.value for path, each in series.items()},
-                    {path: each.latest_us for path, each in series.items()},
-                    {path: name for path, it in series.items() for name in it.origin.authors[:1]},
+                    values | {path: twin_series.value for path, twin_series in series.items()},
+                    {path: twin_series.latest_us for path, twin_series in series.items()},
+                    {
+                        path: name
+                        for path, twin_series in series.items()
+                        for name in twin_series.origin.authors[:1]
+                    },
                     rule_rights.links_of(twin),
                     [content for content in twin.contents if not content.erased],
                     [private_series.name for private_series in twin.private_series],
@@ -222,7 +234,7 @@ class Survey:
                     await self._read_twins(twin.targets(name)[:_TARGETS_MAX])
         twins = [state.standing for state in (*before.twins.values(), *after.twins.values())]
         await cache.read_models(before.book, models | {standing.model for standing in twins})
-        contents = [content for each in before.book.models.values() for content in each.contents]
+        contents = [content for model in before.book.models.values() for content in model.contents]
         followed = (content.relationship.target for content in contents if content.name in names)
         await cache.read_models(before.book, followed)
         if await cache.has(Feature.SECOND_EDITION):
@@ -242,7 +254,9 @@ class Survey:
         subjects = {*map(_subject_of, operations)}
         for twin_id, twin in before.twins.items():
             writers = twin.writers.items() if twin_id in self._governed else ()
-            twin.writers = {path: it for path, it in writers if f"identity:{it}" not in subjects}
+            twin.writers = {
+                path: writer for path, writer in writers if f"identity:{writer}" not in subjects
+            }
             names.update(twin.writers.values())
         if parties := [
             party

@@ -232,7 +232,9 @@ class Cast:
         ]
         twin.rebind(bindings)
         for binding in bindings if steps else ():
-            for action in (it for it in binding.definition.actions if it.kind is ActionKind.CREATE):
+            for action in (
+                action for action in binding.definition.actions if action.kind is ActionKind.CREATE
+            ):
                 owner = binding.rule_id.partition("/")[0]
                 child = await self._new(Standing("", owner, action.name), steps - 1)
                 if child.bindings:
@@ -277,7 +279,11 @@ class Cast:
     def _set_along(self, twin: StandIn) -> list[str]:
         """Returns the relationships whose targets it may change. No rule of the others matters."""
         actions = (action for binding in twin.bindings for action in binding.definition.actions)
-        return [it.relationship for it in actions if it.kind is ActionKind.SET and it.relationship]
+        return [
+            action.relationship
+            for action in actions
+            if action.kind is ActionKind.SET and action.relationship
+        ]
 
     async def _link_targets(
         self, twin: StandIn, relationships: Iterable[tuple[str, str]], steps: int
@@ -312,7 +318,9 @@ class Cast:
             )
             trace = await self._cache.reads.trace(request, None)
             unseen = self._possible() if len(trace.twins) == MAX_TWINS else unseen
-            for traced_twin in (it for it in trace.twins if it.id != twin.id and not it.retired):
+            for traced_twin in (
+                other for other in trace.twins if other.id != twin.id and not other.retired
+            ):
                 if source := await self._existing(traced_twin.id):
                     await self._link(source, steps - 1)
         if unseen and not any(not stand_in.id for stand_in in twin.sources):

@@ -125,9 +125,9 @@ class HistoryGuard:
                 for path in (*definition.paths, *definition.watched_paths)
             }
             related = (
-                expressions.related_path(each)[1]
-                for each in paths
-                if each.startswith(expressions.RELATED)
+                expressions.related_path(path)[1]
+                for path in paths
+                if path.startswith(expressions.RELATED)
             )
             self._read = {*expressions.own_paths(paths), *related}
             self._commanding = rules, any(map(tally.is_commanding, definitions))
@@ -157,7 +157,7 @@ class HistoryGuard:
                     self._read_at = now
                 may_command = await self.may_command(now - self._read_at)
                 is_seen = self._cache.has_unlisted or any(
-                    stand_in.is_read(it, self._read) for it in old
+                    stand_in.is_read(path, self._read) for path in old
                 )
                 if any(map(has_acceptance, transactions)):
                     await self._cache.refresh(0.0)

@@ -62,11 +62,18 @@ class Rehearsal:
             else:
                 await self._cast.define(operation)
         for twin_id, own in by_twin.items():
-            models = (each.migrate_twin.model or each.create_twin.model for each in reversed(own))
+            models = (
+                operation.migrate_twin.model or operation.create_twin.model
+                for operation in reversed(own)
+            )
             model = next(filter(None, models), None)
             is_new = own[0].HasField("create_twin")
             await self._cast.written(twin_id, model, is_new=is_new)
-        for sale in (each.transfer_twin for each in operations if each.HasField("transfer_twin")):
+        for sale in (
+            operation.transfer_twin
+            for operation in operations
+            if operation.HasField("transfer_twin")
+        ):
             await self._cast.rebind(sale.twin_id, owner=sale.new_owner)
         for note, link in links:
             await note(link.source_id, link.name, link.target_id)
@@ -88,7 +95,7 @@ class Rehearsal:
             twin.finish()
         pass_deadlines(self._scene)
         for twin in twins:
-            targets = (each for listed in twin.targets.values() for each in listed)
+            targets = (target for listed in twin.targets.values() for target in listed)
             for stand_in in (twin, *twin.sources, *targets):
                 stand_in.excuse()
         return tally.by_rule(self._scene.fired.values())
@@ -160,7 +167,7 @@ class Rehearsal:
                         new = (change.time_us, change.new)
                         samples[index : index + 1] = [] if change.withdrawn else [new]
                 if samples:
-                    time_us, value = max(reversed(samples), key=lambda it: it[0])
+                    time_us, value = max(reversed(samples), key=lambda pair: pair[0])
                     return Leaf(value, time_us)
                 if span_us >= end_us:
                     return Leaf(MISSING, end_us)

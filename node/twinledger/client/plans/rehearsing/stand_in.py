@@ -32,7 +32,7 @@ HIDDEN: Final = object()
 UNREADABLE: Final = "it is hidden from this client"
 _CHAIN_MAX: Final = 16
 """How many triggers in a row are followed. Rules can trigger each other for ever."""
-_WAITS_US: Final = (0, *(1_000_000 << each for each in range(32)))
+_WAITS_US: Final = (0, *(1_000_000 << exponent for exponent in range(32)))
 """The times from now at which a condition that reads `now` is tried: up to 68 years."""
 
 
@@ -206,12 +206,18 @@ class StandIn:
         self.is_partial = twin is None or twin.partial
         self.created_us = 0
         if twin is not None:
-            leaves = {f"{it.section}/{it.path}": Leaf(it.value, NO_TIME) for it in twin.properties}
-            series = {SERIES + it.name: Leaf(it.value, it.latest_us) for it in twin.series}
+            leaves = {
+                f"{prop.section}/{prop.path}": Leaf(prop.value, NO_TIME) for prop in twin.properties
+            }
+            series = {
+                SERIES + series.name: Leaf(series.value, series.latest_us) for series in twin.series
+            }
             for private in twin.private_series:  # rules do not see its public samples either
                 series.pop(SERIES + private.name, None)
             self.leaves = self._stored = leaves | series
-            self._written_us = {SERIES + it.name: it.origin.block_time_us for it in twin.series}
+            self._written_us = {
+                SERIES + series.name: series.origin.block_time_us for series in twin.series
+            }
             self.relationships = {
                 (relationship.name, relationship.target_id): None
                 for relationship in twin.relationships
@@ -302,8 +308,10 @@ class StandIn:
         """Returns about how soon time alone may make a condition true; None if it never does."""
         condition = binding.definition.expression
         read = self._resting(self.leaves)
-        truths = ((each, self._value(condition, read, each)) for each in _WAITS_US)
-        return next((each for each, truth in truths if truth is True or truth is HIDDEN), None)
+        truths = ((wait_us, self._value(condition, read, wait_us)) for wait_us in _WAITS_US)
+        return next(
+            (wait_us for wait_us, truth in truths if truth is True or truth is HIDDEN), None
+        )
 
     def pass_deadline(self, binding: Binding, cause_us: int) -> None:
         """Fires a rule that still waits for its time."""
@@ -386,8 +394,8 @@ class StandIn:
         if second is None or not second.silent or Feature.OLD_DATA.is_in(self.scene.protocol):
             return None
         heard, written = (
-            [time_us for key, time_us in each.items() if is_read(key, second.silent)]
-            for each in (self.heard_us, self._written_us)
+            [time_us for key, time_us in times_us.items() if is_read(key, second.silent)]
+            for times_us in (self.heard_us, self._written_us)
         )
         before_us = self.scene.now_us - second.duration_us
         if not heard or max(self.created_us, *heard, *written) >= before_us:
@@ -481,7 +489,9 @@ class StandIn:
     def changed_us(self, paths: Iterable[str], before: Leaves) -> list[int]:
         """Returns the time of each value at some paths that has changed."""
         own = own_paths(paths)
-        return [self.leaves[it].time_us for it in changed(before, self.leaves) if is_read(it, own)]
+        return [
+            self.leaves[path].time_us for path in changed(before, self.leaves) if is_read(path, own)
+        ]
 
     def _resting(self, leaves: Leaves) -> Read:
         return at_rest(self.reader(leaves), self.scene.budget)

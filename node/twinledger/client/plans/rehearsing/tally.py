@@ -47,13 +47,15 @@ def by_rule(bindings: Iterable[Binding]) -> tuple[RuleFirings, ...]:
     totals = []
     for rule_id, group in sorted(grouped.items()):
         rule = group[0].definition
-        count = sum(each.count for each in group)
+        count = sum(firings.count for firings in group)
         causes = (
-            [cause for each in group for cause in each.old_causes] if is_commanding(rule) else []
+            [cause for firings in group for cause in firings.old_causes]
+            if is_commanding(rule)
+            else []
         )
         twins = tuple(dict.fromkeys(causes))
         actions = tuple(actions_of(rule))
-        left_out = sum(each.left_out for each in group)
+        left_out = sum(firings.left_out for firings in group)
         totals.append(RuleFirings(rule_id, count, actions, len(causes), twins, left_out))
     return tuple(totals)
 
@@ -62,10 +64,10 @@ def refusal(firings: Sequence[RuleFirings]) -> LedgerError | None:
     """Returns the error for a write whose old samples would command a machine, if they would."""
     harmful = [rule_firings for rule_firings in firings if rule_firings.old_commands]
     sentences = [
-        f"the rule {it.rule} {'would' if it.count >= it.old_commands else 'may'} fire"
-        f" {plural(it.old_commands, 'time')} for {abbreviated_list(it.twins)}, and it"
-        f" {listing(it.actions)}"
-        for it in harmful[:_NAMED_MAX]
+        f"the rule {firings.rule} {'would' if firings.count >= firings.old_commands else 'may'}"
+        f" fire {plural(firings.old_commands, 'time')} for {abbreviated_list(firings.twins)}, and"
+        f" it {listing(firings.actions)}"
+        for firings in harmful[:_NAMED_MAX]
     ]
     if more := harmful[_NAMED_MAX:]:
         sentences.append(f"likewise {plural(len(more), 'more rule')}")

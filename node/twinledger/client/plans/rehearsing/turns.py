@@ -35,9 +35,9 @@ def take(twin: StandIn, changes: Leaves, details: Sequence[Detail]) -> None:
     """Takes a transaction's new properties and latest samples, and all of its samples."""
     twin.scene.written, effects = twin.id, list[Effect]()
     before = twin.change(changes)
-    for detail in (each for each in details if each.times_us):
+    for detail in (detail for detail in details if detail.times_us):
         twin.heard_us[detail.name] = max(twin.heard_us.get(detail.name, 0), detail.times_us[-1])
-    written = {*changed(before, twin.leaves), *(each.name for each in details)}
+    written = {*changed(before, twin.leaves), *(detail.name for detail in details)}
     for binding in twin.whens():
         paths = own_paths(binding.definition.expression.paths)
         is_due = not twin.exists or any(is_read(key, paths) for key in written)

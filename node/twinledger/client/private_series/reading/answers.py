@@ -23,7 +23,9 @@ _WARNINGS_MAX: Final = 5
 
 def warn_of_gaps(twin_id: str, series: str, gaps: Sequence[Gap], *, may_raise: bool = True) -> None:
     """Warns of the first few gaps of an answer."""
-    texts = [f"{series} of {twin_id}: {replace(it, is_makers_word=False).sentence}" for it in gaps]
+    texts = [
+        f"{series} of {twin_id}: {replace(gap, is_makers_word=False).sentence}" for gap in gaps
+    ]
     if rest := texts[_WARNINGS_MAX:]:
         texts[_WARNINGS_MAX:] = [f"{series} of {twin_id} has {plural(len(rest), 'more gap')}."]
     warn(findings("SERIES_HAS_GAPS", texts, twin=twin_id, name=series), may_raise=may_raise)
@@ -96,7 +98,9 @@ class PrivatePart:
 
         def completed(row: Totals) -> Totals:
             period = row.from_us, row.to_us
-            first, end = (bisect_left(hours, it, key=attrgetter("from_us")) for it in period)
+            first, end = (
+                bisect_left(hours, end_us, key=attrgetter("from_us")) for end_us in period
+            )
             return _sum(row, hours[first:end], _within(gaps, *period))
 
         return completed

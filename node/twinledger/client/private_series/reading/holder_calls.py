@@ -76,7 +76,7 @@ class HolderCalls:
             asked_at = time.monotonic()
             answers, failures, own = await self._round([*readers], call, wanted, seconds)
             if answers:
-                answer, lacking = min(answers, key=lambda each: each[1])
+                answer, lacking = min(answers, key=lambda pair: pair[1])
                 if lacking and self._may_read_later and Code.PRUNED in own:
                     raise own[Code.PRUNED]
                 if lacking and Code.OVERLOADED in own and busy_rounds < _BUSY_ROUNDS_MAX:

@@ -43,7 +43,7 @@ class LateSegments:
         """Notes a segment. It is asked for first, since a new one is the likeliest to arrive."""
         self._missed.appendleft(missed)
         while len(self._missed) > _SEGMENTS_MAX or (
-            sum(len(each.series) for each in self._missed) > _SERIES_MAX
+            sum(len(missed.series) for missed in self._missed) > _SERIES_MAX
         ):
             _give_up("misses too much, and stops waiting for", [self._missed.pop().notice])
 
@@ -82,7 +82,7 @@ class LateSegments:
     async def aclose(self) -> None:
         """Ends its tasks."""
         await cancel_and_wait(*filter(None, [self._asking, self._next]))
-        if owed := [*(each.notice for each in self._missed), *self._late]:
+        if owed := [*(missed.notice for missed in self._missed), *self._late]:
             _give_up("ends without the samples of", owed)
 
 

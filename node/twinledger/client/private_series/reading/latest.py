@@ -108,11 +108,11 @@ class _Reading:
                     segment.check(leaf, record)
                     pairs = zip(leaf.times_us, leaf.values, strict=True)
                     samples[record.name] = _last(record.name, pairs)
-        gaps = [gap_of(it) for each in response.series for it in each.omitted]
-        hints = {it.series: (it, samples.get(it.series)) for it in response.series}
+        gaps = [gap_of(omitted) for latest in response.series for omitted in latest.omitted]
+        hints = {latest.series: (latest, samples.get(latest.series)) for latest in response.series}
         lacking = sum(gap.kind is GapKind.MISSING for gap in gaps)
         if not self.calls.is_own(node):  # it may hold less than the caller may read
-            lacking += 2 * (len(records) - sum(bool(each.bindings) for each in response.series))
+            lacking += 2 * (len(records) - sum(bool(latest.bindings) for latest in response.series))
         return (hints, node), lacking
 
     async def _is_committed(self, segment: Segment, seconds: float) -> bool:

@@ -44,4 +44,6 @@ async def _entries(
 ) -> tuple[list[SegmentEntry], int]:
     page = await node.segments.ListSegments(request, timeout=seconds)
     require(page.entries, "it lists no segment of a sealed sample")
-    return [SegmentEntry.decode(*each) for each in enumerate(page.entries, request.after + 1)], 0
+    return [
+        SegmentEntry.decode(*numbered) for numbered in enumerate(page.entries, request.after + 1)
+    ], 0

@@ -53,12 +53,16 @@ def keep_own_word[Page: (ProvenSeries, SeveralSeries)](
     if calls.is_own(node):
         own.append(page)
         return
-    for each in own:
-        days = {seal.day for seal in each.seals} | {day for day, it in each.leaves.items() if it}
+    for record in own:
+        days = {seal.day for seal in record.seals} | {
+            day for day, leaves in record.leaves.items() if leaves
+        }
         others = (
-            seal for seal in page.seals if member not in seal.vouchers and seal not in each.seals
+            seal for seal in page.seals if member not in seal.vouchers and seal not in record.seals
         )
-        require(days.isdisjoint(it.day for it in others), f"{member} has not confirmed its seal")
+        require(
+            days.isdisjoint(other.day for other in others), f"{member} has not confirmed its seal"
+        )
 
 
 async def page_request(
@@ -113,7 +117,11 @@ class SeriesPages:
     async def _read[Page: (ProvenSeries, SeveralSeries)](
         self, check: _Check[Page], from_us: int, to_us: int, detail: str
     ) -> AsyncIterator[Page]:
-        bindings = [it for each in self._several or [self.record] for it in narrowed(each.bindings)]
+        bindings = [
+            binding
+            for record in self._several or [self.record]
+            for binding in narrowed(record.bindings)
+        ]
         readers = {reader for binding in bindings for reader in binding.readers}
         hours = (to_us - from_us) // HOUR_US
         while from_us < to_us:
@@ -167,8 +175,12 @@ class SeriesPages:
         is_own = self.calls.is_own(node)
         gaps = [gap for gap in page.gaps if gap.is_makers_word]
         doubted = [gap for gap in gaps if gap.kind is GapKind.MISSING or not is_own]
-        lacking_us = sum(each.to_us - each.from_us for each in doubted)
-        bindings = (it for each in self._several or [self.record] for it in narrowed(each.bindings))
+        lacking_us = sum(span.to_us - span.from_us for span in doubted)
+        bindings = (
+            binding
+            for record in self._several or [self.record]
+            for binding in narrowed(record.bindings)
+        )
         lacked = [binding for binding in bindings if self.calls.lacks(node, binding)]
         named = _as_missing(page.gaps, lacked) if lacked else page.gaps
         # Of pages with equal gaps, the later one has the segments of both.
@@ -213,8 +225,8 @@ class SeriesPages:
 def _as_missing(gaps: Sequence[Gap], lacked: Sequence[SeriesBinding]) -> tuple[Gap, ...]:
     """Returns gaps that call the caller's own periods missing, and not private."""
     spans = [(binding.from_us, binding.reach_us + SAMPLE_LEAD_US_MAX + 1) for binding in lacked]
-    result = [it for it in gaps if it.kind is not GapKind.PRIVATE]
-    for gap in (it for it in gaps if it.kind is GapKind.PRIVATE):
+    result = [gap for gap in gaps if gap.kind is not GapKind.PRIVATE]
+    for gap in (gap for gap in gaps if gap.kind is GapKind.PRIVATE):
         inner = (us for span in spans for us in span)
         ends = {gap.from_us, gap.to_us, *(us for us in inner if gap.from_us < us < gap.to_us)}
         for from_us, to_us in pairwise(sorted(ends)):

@@ -62,11 +62,11 @@ class _Arrived:
         record.record.twin_id = twin_id
         for name, samples in self.samples.items():
             record.record.batches.extend(
-                batch_message(name, it) for it in cut_into_batches(samples)
+                batch_message(name, batch) for batch in cut_into_batches(samples)
             )
-        gaps = {name: merged(each) for name, each in self.gaps.items() if each}
+        gaps = {name: merged(gaps) for name, gaps in self.gaps.items() if gaps}
         if gaps:
-            every = merged(gap for each in gaps.values() for gap in each)
+            every = merged(gap for series_gaps in gaps.values() for gap in series_gaps)
             warn_of_gaps(twin_id, abbreviated_list(gaps), every, may_raise=False)
         if record.record.batches or gaps:
             yield replace(notice, twin_id=twin_id, operation=record, _gaps=gaps)
@@ -131,8 +131,8 @@ class SegmentWatch:
         while True:
             read = partial(self._read, Segment.of(notice), request)
             twins, request.first_twin = await self._calls.best([EVERY_MEMBER], read)
-            for each in twins.items():
-                yield each
+            for twin_update in twins.items():
+                yield twin_update
             if not request.first_twin:
                 return
 
@@ -167,8 +167,13 @@ class SegmentWatch:
                 segment.check(leaf, record)
                 arrived.samples[series.series].times_us += leaf.times_us
                 arrived.samples[series.series].values += leaf.values
-        gaps = [gap for twin in twins.values() for each in twin.gaps.values() for gap in each]
-        return (twins, response.next_twin), sum(it.kind is GapKind.MISSING for it in gaps)
+        gaps = [
+            gap
+            for twin in twins.values()
+            for series_gaps in twin.gaps.values()
+            for gap in series_gaps
+        ]
+        return (twins, response.next_twin), sum(gap.kind is GapKind.MISSING for gap in gaps)
 
     async def _record(
         self, it: pb.WatchedSeries, node: RemoteNode, seconds: float
@@ -204,10 +209,10 @@ async def _add_from_claim(
             correction for correction in page.corrections if correction.origin == entry.origin
         ]
         leaves = page.leaves.get(day, {})
-        for leaf in (it for hour in range(HOURS) for it in leaves.get(slot | hour, ())):
-            own = [at for at, each in enumerate(leaf.segments) if each == number]
-            samples.times_us += [leaf.times_us[each] for each in own]
-            samples.values += [leaf.values[each] for each in own]
+        for leaf in (leaf for hour in range(HOURS) for leaf in leaves.get(slot | hour, ())):
+            own = [at for at, segment in enumerate(leaf.segments) if segment == number]
+            samples.times_us += [leaf.times_us[index] for index in own]
+            samples.values += [leaf.values[index] for index in own]
     if not (samples or arrived.corrections[name]):
         lost = (gap for gap in pages.gaps if gap.kind in (GapKind.MISSING, GapKind.REFUSED))
         arrived.gaps[name] += [gap for gap in lost if gap.author in ("", entry.origin.authors[0])]

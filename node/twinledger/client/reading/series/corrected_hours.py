@@ -61,8 +61,8 @@ async def hours_where(
         to_us = min(from_us + STRIDE_US, end_us)
         periods = covering_keys(twin_id, series, from_us, to_us, hourly=False)
         async with aclosing(among(periods)) as hours:
-            async for each in hours:
-                yield each
+            async for hour_totals in hours:
+                yield hour_totals
 
 
 async def corrections_of_hours(
@@ -76,11 +76,11 @@ async def corrections_of_hours(
         ]
         for (series, hour_us), totals in hours.items()
     }
-    wanted = [key for each in keys.values() for key in each]
+    wanted = [key for hour_keys in keys.values() for key in hour_keys]
     records: dict[bytes, Correction] = {}
     for start in range(0, len(wanted), _RECORDS_PER_CALL):
         records |= await _records(reads, wanted[start : start + _RECORDS_PER_CALL])
-    return {hour: [records[key] for key in each] for hour, each in keys.items()}
+    return {hour: [records[key] for key in hour_keys] for hour, hour_keys in keys.items()}
 
 
 async def _records(reads: Reads, keys: Sequence[bytes]) -> dict[bytes, Correction]:
@@ -100,7 +100,7 @@ async def read_corrections(
     reads: Reads, twin_id: str, series: str, times_us: range
 ) -> AsyncGenerator[tuple[bytes, Correction]]:
     """Yields the corrections of the hours that meet a range, with their state keys, by hour."""
-    corrected = hours_where(reads, twin_id, series, times_us, lambda it: it.revisions)
+    corrected = hours_where(reads, twin_id, series, times_us, lambda totals: totals.revisions)
     async with aclosing(corrected) as hours:
         async for totals in hours:
             hour = (series, totals.from_us)

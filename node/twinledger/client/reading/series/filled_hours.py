@@ -168,7 +168,9 @@ async def every_hour(
                 totals.from_us: totals
                 async for totals in filled_hours(reads, twin_id, series, page_us)
             }
-            page = [filled.get(each) or Totals(each, each + HOUR_US) for each in page_us]
+            page = [
+                filled.get(hour_us) or Totals(hour_us, hour_us + HOUR_US) for hour_us in page_us
+            ]
         is_dense = 2 * sum(totals.count > 0 for totals in page) > len(page)
         yield page
 

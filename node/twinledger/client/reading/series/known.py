@@ -19,7 +19,7 @@ _NAMED_MAX: Final = 5
 async def require_series(session: Session, reads: Reads, twin_id: str, series: str) -> None:
     """Raises SERIES_NOT_FOUND unless a twin has or had a series, or its model defines it."""
     twin = await reads.twin(twin_id, None)
-    names = {each.name for each in twin.series} | {
+    names = {twin_series.name for twin_series in twin.series} | {
         private_series.name for private_series in twin.private_series
     }
     if series in names or await _is_in_model(reads, twin.model, series):

@@ -57,10 +57,12 @@ async def read_samples(
     numbers = range(max(from_us, 0) // HOUR_US, -(-to_us // HOUR_US))
     if len(numbers) > PAGE_SIZE:  # proving that decades are empty costs more than one read
         twin = await reads.twin(twin_id, None)
-        for each in twin.series if twin.version <= last_version else ():  # it may have shrunk
-            if each.name == series:
-                first = each.earliest_us // HOUR_US
-                last = each.latest_us // HOUR_US
+        for twin_series in (
+            twin.series if twin.version <= last_version else ()
+        ):  # it may have shrunk
+            if twin_series.name == series:
+                first = twin_series.earliest_us // HOUR_US
+                last = twin_series.latest_us // HOUR_US
                 numbers = range(max(numbers.start, first), min(numbers.stop, last + 1))
     times_us = range(numbers.start * HOUR_US, numbers.stop * HOUR_US)
     wanted = {
@@ -120,8 +122,8 @@ async def samples_of_hours(
     }
     made = (
         correction
-        for each in corrections.values()
-        for correction in each
+        for hour_corrections in corrections.values()
+        for correction in hour_corrections
         if correction.version <= last_version
     )
     count = sum(len(correction.changes) for correction in made)
