@@ -64,7 +64,7 @@ class FanOutProgress:
         time_us: The time of its cause.
         total: The related twins at the firing. Later relationships can change the number reached.
         done: The twins on which it has acted.
-        failed: Those for which it was refused, and has not succeeded since.
+        failed: The twins for which it was refused, and has not succeeded since.
         finished: Whether no twin is left.
         refused: The first 100 of those that you may see; the failed firings have all.
     """

@@ -16,7 +16,7 @@ from twinledger.system.files import durable, platform
 
 FILE_NAME: Final = "ledger-time"
 _LEAD_US_MAX: Final = 2 * MINUTE_US
-"""Signatures and the file are some seconds old. An own clock within this lead tells how many."""
+"""The signatures and the file are a few seconds old. A local clock within this lead dates them."""
 _READ_EVERY_US: Final = 5 * SECOND_US
 
 

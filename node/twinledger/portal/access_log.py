@@ -94,7 +94,7 @@ def listed_twins(names: Iterable[str]) -> list[str] | None:
 
 
 def subjects_of(operations: Sequence[Operation]) -> dict[str, object]:
-    """Returns the fields that name the kinds of some operations, and their twins."""
+    """Returns the fields that name the kinds of `operations`, and their twins."""
     kinds = [operation.WhichOneof("kind") or "" for operation in operations]
     parts = [
         getattr(operation, kind, None) for operation, kind in zip(operations, kinds, strict=True)

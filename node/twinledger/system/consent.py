@@ -1,4 +1,4 @@
-"""The harm that the caller of a write has agreed to, for every transaction of that call.
+"""Holds the risks that the caller of a write has accepted, for every transaction of that call.
 
 It is a context variable, since one call may sign in many places. The command line sets it for a
 whole command.

@@ -25,7 +25,7 @@ class Plugins[Plugin]:
     """The plug-ins of one group.
 
     Attributes:
-        loaded: Those that work, in the order of their names.
+        loaded: The plug-ins that work, in the order of their names.
         failures: A PLUGIN_FAILED error for each of the others, by name.
     """
 

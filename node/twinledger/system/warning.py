@@ -1,4 +1,4 @@
-"""Tells a program of a trap that the ledger would not report: the call itself goes on."""
+"""Warns a program of a likely mistake that the ledger would accept. The call goes on."""
 
 import sys
 import warnings

@@ -231,19 +231,19 @@ class TestLedger:
         """Sends a transaction as the first admin whose key the test has left in force."""
         with self._nodes.snapshot() as state:
             consortium = load_consortium(state)
-            for each in self._identities.values():
-                record = find_identity(state, IdentityName(each.name))
+            for admin in self._identities.values():
+                record = find_identity(state, IdentityName(admin.name))
                 if (
                     record is not None
-                    and (record.role, record.public_key) == (Role.ADMIN, each.public_key)
+                    and (record.role, record.public_key) == (Role.ADMIN, admin.public_key)
                     and not record.revoked
-                    and consortium.member(MemberName(each.member))
+                    and consortium.member(MemberName(admin.member))
                 ):
                     break
             else:
                 detail = "the test ledger needs the key of an admin to advance; `admit` one first"
                 raise LedgerError(Code.BAD_REQUEST, detail)
-        self._thread.run(sender_of(self._sender(each)).commit(operations))
+        self._thread.run(sender_of(self._sender(admin)).commit(operations))
 
     def _sender(self, admin: Identity) -> Ledger:
         """Returns a client for the ledger's own transactions."""

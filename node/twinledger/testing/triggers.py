@@ -108,7 +108,7 @@ class Advance:
         changed = {
             event.subject for receipt in receipts for event in receipt.events if event.version
         }
-        readers = (entry for each in changed for entry in self._schedule.pop_readers(each))
+        readers = (entry for key in changed for entry in self._schedule.pop_readers(key))
         return changed | {reader.twin_id for reader in readers}
 
     def _trigger(self, batch: Sequence[Entry]) -> None:

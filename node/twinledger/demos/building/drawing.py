@@ -39,10 +39,10 @@ def sheet(
 
 
 def _structure(pen: ImageDraw.ImageDraw, elements: Sequence[Element], marked: Element) -> None:
-    corners = [_project(point) for each in elements for edge in each.edges for point in edge]
+    corners = [_project(point) for element in elements for edge in element.edges for point in edge]
     left, top = (min(axis) for axis in zip(*corners, strict=True))
     scale = (_SIZE[1] - 2 * _MARGIN) / (max(y for _, y in corners) - top)
-    for element in sorted(elements, key=lambda each: (each is marked, each.is_girder)):
+    for element in sorted(elements, key=lambda element: (element is marked, element.is_girder)):
         colour = _ACCENT if element is marked else _TIMBER if element.is_girder else _FAINT
         for edge in element.edges:
             line = [

@@ -57,7 +57,9 @@ def _model(firm: str) -> Any:
 def count_objects() -> int:
     """Counts the objects of all files. One that several files have counts once."""
     models = [_model(firm) for firm in FILES]
-    return len({it.GlobalId for model in models for it in model.by_type("IfcObjectDefinition")})
+    return len(
+        {entity.GlobalId for model in models for entity in model.by_type("IfcObjectDefinition")}
+    )
 
 
 def structure() -> list[Element]:
@@ -68,16 +70,18 @@ def structure() -> list[Element]:
     settings = ifcopenshell.geom.settings()  # type: ignore[no-untyped-call]
     elements = []
     for kind in ("IfcBeam", "IfcWall", "IfcFooting", "IfcDiscreteAccessory"):
-        for number, each in enumerate(sorted(model.by_type(kind), key=lambda it: it.id()), 1):
-            shape: Any = ifcopenshell.geom.create_shape(settings, each)
+        for number, entity in enumerate(
+            sorted(model.by_type(kind), key=lambda product: product.id()), 1
+        ):
+            shape: Any = ifcopenshell.geom.create_shape(settings, entity)
             corners = np.reshape(shape.geometry.verts, (-1, 3)) * 1000
-            matrix = to_building @ placement(each.ObjectPlacement)
-            points = [tuple(it) for it in corners @ matrix[:3, :3].T + matrix[:3, 3]]
+            matrix = to_building @ placement(entity.ObjectPlacement)
+            points = [tuple(corner) for corner in corners @ matrix[:3, :3].T + matrix[:3, 3]]
             creases = _creases(corners, np.reshape(shape.geometry.faces, (-1, 3)))
             size = tuple(sorted(map(round, np.ptp(corners, axis=0))))
             edges = tuple((points[start], points[end]) for start, end in creases)
             elements.append(
-                Element(escape_twin_id(each.GlobalId), f"{each.Name}-{number}", size, edges)
+                Element(escape_twin_id(entity.GlobalId), f"{entity.Name}-{number}", size, edges)
             )
     return elements
 

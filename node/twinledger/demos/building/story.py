@@ -104,7 +104,7 @@ async def share_model(project: Project) -> dict[str, str]:
         await ledger.imports.run(plan)
         (revision,) = plan.revisions
         own = [change.id for change in revision.added]
-        await ledger.submit(*(operations.put_rule(each, everyone_reads) for each in own))
+        await ledger.submit(*(operations.put_rule(twin_id, everyone_reads) for twin_id in own))
         shared = f" Another firm brought {revision.shared} more first." if revision.shared else ""
         stage.say(f"The firm {firm} imports {name}: {len(revision.added)} elements.{shared}")
         designs[firm] = revision.design
@@ -231,8 +231,8 @@ async def look_back(
         async for twin in ledger.twins.list(model="IfcBeam")
         if DEPTH in twin.reported and twin.reported[DEPTH] != twin.desired[DEPTH]
     ]
-    by_dates = sum([await dispute.contractor_pays_by_dates(ledger, each) for each in wrong])
-    by_blocks = sum([await dispute.contractor_pays_by_blocks(ledger, each) for each in wrong])
+    by_dates = sum([await dispute.contractor_pays_by_dates(ledger, twin_id) for twin_id in wrong])
+    by_blocks = sum([await dispute.contractor_pays_by_blocks(ledger, twin_id) for twin_id in wrong])
     project.stage.say(
         f"The designers: revision B is dated before every order, so you pay for {by_dates}.\n"
         f"The contractor: only {by_blocks} came after it reached the ledger."

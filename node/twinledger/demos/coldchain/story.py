@@ -49,7 +49,8 @@ async def play(stage: Stage) -> Ending:
     staff = dict.fromkeys((DOCK, POLAR, SWIFT, PHARMACY), "operator")
     await stage.admit(staff | {LOGGER: "device"})
     maker, dock, polar, swift, pharmacy, logger = [
-        await stage.connect(each) for each in ("maker/admin", DOCK, POLAR, SWIFT, PHARMACY, LOGGER)
+        await stage.connect(identity)
+        for identity in ("maker/admin", DOCK, POLAR, SWIFT, PHARMACY, LOGGER)
     ]
     with stage.step(f"The maker packs {len(boxes)} boxes, under a contract with the hospital"):
         await register(maker, boxes)
@@ -77,7 +78,7 @@ async def play(stage: Stage) -> Ending:
     quarantined = [
         box for box in boxes if (await maker.twins.get(box)).reported["quality"] != "good"
     ]
-    serials = [each.partition(".")[2] for each in quarantined]
+    serials = [twin_id.partition(".")[2] for twin_id in quarantined]
     holders = [(await maker.custody.get(box)).custodian for box in boxes]
     return Ending(
         [

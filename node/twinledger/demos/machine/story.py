@@ -152,7 +152,7 @@ async def check_passport(stage: Stage, readings: Sequence[Reading]) -> list[Figu
     await stage.run("twin", "prove", MACHINE, "--history", "--out", proof)
     verdict = await stage.verify(proof.name)
     stage.say(verdict["summary"][0])
-    operations = [each["operation"] for each in verdict["facts"]["updates"]]
+    operations = [update["operation"] for update in verdict["facts"]["updates"]]
     proven = [
         value
         for operation in operations
@@ -160,7 +160,10 @@ async def check_passport(stage: Stage, readings: Sequence[Reading]) -> list[Figu
         if batch["series"] == "temperature"
         for value in batch["doubles"]
     ]
-    events = sum(it["operation"] == "raise_event" and it["name"] == ORDERED for it in operations)
+    events = sum(
+        operation["operation"] == "raise_event" and operation["name"] == ORDERED
+        for operation in operations
+    )
 
     coldest = min(proven)
     stage.say(f"Somebody changes the lowest reading in the file from {coldest:.1f} to 85.0.")
@@ -179,11 +182,11 @@ async def make_claim(stage: Stage) -> list[Figure]:
     start, end = (f"{failure + timedelta(days=days):%Y-%m-%d}T00:00Z" for days in (-2, 1))
     values = "temperature,incident"
     facts = await stage.evidence(MACHINE, "--from", start, "--to", end, "--values", values)
-    (incident,) = [each for each in facts["timeline"] if each["name"] == "incident"]
+    (incident,) = [entry for entry in facts["timeline"] if entry["name"] == "incident"]
     warnings = [
-        each["name"]
-        for each in facts["timeline"]
-        if each["kind"] == "alarm" and each["height"] < incident["height"]
+        entry["name"]
+        for entry in facts["timeline"]
+        if entry["kind"] == "alarm" and entry["height"] < incident["height"]
     ]
     return [Figure("warnings in the evidence", len(warnings), 2, " and ".join(warnings))]
 
@@ -209,9 +212,9 @@ async def count_warnings(stage: Stage, readings: Sequence[Reading]) -> list[Figu
     firings = await mirror.get(f"/api/v1/firings?twin={MACHINE}", "insurer/admin")
     record = card["anomaly"]
     predictions = card["predictions"]
-    orders_us = [each["time_us"] for each in firings["items"] if not each["failed"]]
-    by_rule = [lead_us(each["time_us"], orders_us) for each in record["events"]]
-    by_model = [each["lead_us"] for each in record["events"]]
+    orders_us = [firing["time_us"] for firing in firings["items"] if not firing["failed"]]
+    by_rule = [lead_us(event["time_us"], orders_us) for event in record["events"]]
+    by_model = [event["lead_us"] for event in record["events"]]
     matching = sum(prediction["input_check"] == "matches" for prediction in predictions)
     return [
         Figure("incidents", len(by_model), sum(reading.time in INCIDENTS for reading in readings)),
@@ -232,7 +235,7 @@ def lead_us(incident_us: int, warnings_us: Sequence[int]) -> int | None:
 
 def leads(leads_us: Sequence[int | None]) -> str:
     """Returns the lead of each announced incident as text."""
-    hours = (f"{round(each / HOUR_US, 1):g}" for each in leads_us if each is not None)
+    hours = (f"{round(ahead_us / HOUR_US, 1):g}" for ahead_us in leads_us if ahead_us is not None)
     return f"{', '.join(hours)} h ahead"
 
 
@@ -247,9 +250,9 @@ def cold_spells(readings: Sequence[Reading]) -> int:
 
 
 async def has_readings(ledger: Ledger, count: int) -> bool:
-    """Returns whether the ledger has at least so many of the machine's temperatures."""
+    """Returns whether the ledger has at least `count` of the machine's temperatures."""
     series = (await ledger.twins.get(MACHINE)).series
-    return any(each.name == "temperature" and each.count >= count for each in series)
+    return any(candidate.name == "temperature" and candidate.count >= count for candidate in series)
 
 
 async def work_orders(ledger: Ledger) -> set[str]:

@@ -52,12 +52,14 @@ class Fleet:
         for repair in self.repairs if repaired else ():
             del fitted[repair.old]
             fitted[repair.new] = repair.vin
-        return {fitted[each] for each in self.lots[BAD_LOT] if each in fitted}
+        return {fitted[serial] for serial in self.lots[BAD_LOT] if serial in fitted}
 
 
 def check_digit(vin: str) -> str:
     """Returns the ninth character of a VIN, whatever stands there now."""
-    total = sum(int(_VALUES[each]) * weight for each, weight in zip(vin, _WEIGHTS, strict=True))
+    total = sum(
+        int(_VALUES[character]) * weight for character, weight in zip(vin, _WEIGHTS, strict=True)
+    )
     return "0123456789X"[total % 11]
 
 
@@ -71,8 +73,8 @@ def make_fleet(*, short: bool) -> Fleet:
     letters, size = ("AB", 8) if short else ("ABCDEFGHJKLMPQRSTUVW", 16)
     chance = random.Random(21)  # noqa: S311 - no secret
     lots = {f"lot-{letter}": inflators_of(f"lot-{letter}", size) for letter in letters}
-    for_line = [each for lot in lots.values() for each in lot[size // 4 :]]
-    spares = [each for lot in lots.values() for each in lot[: size // 4]]
+    for_line = [serial for lot in lots.values() for serial in lot[size // 4 :]]
+    spares = [serial for lot in lots.values() for serial in lot[: size // 4]]
     chance.shuffle(for_line)
     cars = _cars(for_line)
     donor = next(car for car in cars if car.inflator in lots[BAD_LOT])

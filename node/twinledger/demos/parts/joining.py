@@ -36,7 +36,7 @@ async def join(stage: Stage, member: str, *, voter: str) -> None:
 
     async def votes() -> bool:
         consortium = (await ledger.consortium()).consortium
-        return any(each.node_id == node and each.voter for _, each in consortium.nodes)
+        return any(entry.node_id == node and entry.voter for _, entry in consortium.nodes)
 
     await until(votes, f"{node} does not vote; see {member}.log")
     await refresh_profile(stage.devnet.layout)

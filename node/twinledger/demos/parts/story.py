@@ -141,10 +141,10 @@ def replacement(repair: Repair) -> list[Operation]:
 def remedies(recalled: Twins, new_inflators: Sequence[str]) -> list[Repair]:
     """Returns a repair for each car that the authority's file names."""
     fitted = [
-        (each["target"], twin["id"])
+        (link["target"], twin["id"])
         for twin in recalled
         if twin["model"] == INFLATOR
-        for each in twin["relationships"]
+        for link in twin["relationships"]
     ]
     return [Repair(*pair, new) for pair, new in zip(fitted, new_inflators, strict=False)]
 
@@ -199,7 +199,7 @@ async def car_evidence(
     stage: Stage, repair: Repair, recalled: Twins, new_inflators: Sequence[str]
 ) -> Figure:
     """Writes the evidence of the car that got its inflator out of a wreck."""
-    (remedy,) = [each for each in remedies(recalled, new_inflators) if each.vin == repair.vin]
+    (remedy,) = [remedy for remedy in remedies(recalled, new_inflators) if remedy.vin == repair.vin]
     facts = await stage.evidence(repair.vin, "--values", "state", "--with-parts")
     twins = (twin for state in facts["states"] for twin in state["twins"])
     fitted = {twin["id"] for twin in twins if twin["relationships"]}

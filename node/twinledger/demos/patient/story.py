@@ -95,7 +95,9 @@ async def _admit(stage: Stage, clinic: Ledger) -> list[Patient]:
     }
     windows = load_windows()[: 6 if stage.short else None]
     halves = windows[: len(windows) // 2], windows[len(windows) // 2 :]
-    people = sorted((it["names"][0], it["id"], twin_id) for twin_id, it in details.items())
+    people = sorted(
+        (detail["names"][0], detail["id"], twin_id) for twin_id, detail in details.items()
+    )
     patients = [Patient(*person, half) for person, half in zip(people, halves, strict=True)]
     for patient in patients:
         await _consent(clinic, patient, until=datetime.now(UTC) + timedelta(days=365))
@@ -110,7 +112,7 @@ def _pulses(patient: Patient, windows: Sequence[Window], seconds_apart: float) -
     """Returns the monitor's Observations, dated as if the last window had just ended."""
     now = datetime.now(UTC)
     step = timedelta(seconds=seconds_apart)
-    times = [now - each * step for each in reversed(range(len(windows)))]
+    times = [now - steps_back * step for steps_back in reversed(range(len(windows)))]
     return [
         window.observation(patient.id, time) for window, time in zip(windows, times, strict=True)
     ]

@@ -71,7 +71,10 @@ async def play(stage: Stage) -> Ending:
 
     with stage.step(f"The gateways sign and send their readings until {CLOSING_HOUR}:00"):
         day = await asyncio.to_thread(hydraulics.day_of_repair, works.network, max(REOPENING_HOURS))
-        sent = [each async for each in deliver(ledger, works.keys, works.readings(day, morning))]
+        sent = [
+            transaction_id
+            async for transaction_id in deliver(ledger, works.keys, works.readings(day, morning))
+        ]
 
     with stage.step(f"Pipe {PIPE} needs a repair. What if it is closed now?"):
         hour, forecast = await _plan_repair(stage, works, ledger, later)
@@ -179,7 +182,7 @@ async def _leader(stage: Stage) -> tuple[NodeView, int]:
     """Starts any node that is down; returns the leader that all follow, and its term."""
     views = await stage.devnet.up(PATIENCE_SECONDS)
     terms = ((view, view.status.term) for view in views if view.status and view.leads)
-    return max(terms, key=lambda each: each[1])
+    return max(terms, key=lambda entry: entry[1])
 
 
 def _counts(works: Waterworks, counted: Tally, steps: int) -> list[Figure]:

@@ -58,7 +58,7 @@ class Tally:
     Attributes:
         chains: The counts from each node's blocks, by node.
         confirmed: The number of acknowledged transactions that took effect on every node.
-        lost: Those that some node does not have.
+        lost: The acknowledged transactions that at least one node lacks.
         duplicated: Transactions that took effect more than once on some node.
     """
 
@@ -98,7 +98,7 @@ async def read_chains(layout: Layout, height: int) -> dict[str, NodeChain]:
 
 def contents_of(block: Block) -> BlockContents:
     """Returns the parts of a block that are counted."""
-    committed = tuple(each.transaction_id for each in block.receipts if each.committed)
+    committed = tuple(receipt.transaction_id for receipt in block.receipts if receipt.committed)
     events = (event for receipt in block.receipts for event in receipt.events)
     updates = sum(event.kind is EventKind.SAMPLES_RECORDED for event in events)
     return BlockContents(block.height, block.header_hash, committed, updates)

@@ -1,4 +1,4 @@
-"""Who may learn what of an alarm, beyond the right to read event/NAME of its twin.
+"""Decides which details of an alarm a reader may see, beyond the right to read event/NAME.
 
 Its figures are for those who may read all inputs of its rule. An alarm of private samples exists
 only for those who may read each sample that has a part in it.
@@ -101,9 +101,9 @@ def sees_private(view: View, row: Alarm, head: Head) -> bool:
 
 
 def _rests_on_unreadable(view: View, row: Alarm, source: Source, head: Head) -> bool:
-    used = Counter(it[:2] for it in possibly_used(view, source.bound))
+    used = Counter(stretch[:2] for stretch in possibly_used(view, source.bound))
     # Two bindings can have one period, and the mirror may have lost only one of them.
     left_out = used.keys() - (used - Counter(holes(view, source.bound, head) if used else ()))
-    return any(row.rests_on(*it, left_out) for it in used) or any(
+    return any(row.rests_on(*period, left_out) for period in used) or any(
         row.rests_on(*overhang[:2]) for overhang in _overhangs(view, source, head)
     )

@@ -26,7 +26,7 @@ NOTICES: Final = {
 
 @dataclass(frozen=True, slots=True)
 class AlarmFilter:
-    """The alarms that meet all of some requirements. Make it with `of`."""
+    """A filter that selects the alarms that meet all its requirements. Make it with `of`."""
 
     closed: bool = False
     twin_id: str | None = None

@@ -99,7 +99,7 @@ def alarmed(view: View, twin_id: str) -> dict[str, Spell]:
     alarms = queries.page(view, AlarmFilter(twin_id=twin_id), limit=_ALARMS_EXAMINED).items
     spells = [(alarm.episode, alarm.rule) for alarm in alarms if alarm.episode and alarm.rule]
     result: dict[str, Spell] = {}
-    for spell, name in sorted(spells, key=lambda each: -each[0].start_us):
+    for spell, name in sorted(spells, key=lambda entry: -entry[0].start_us):
         condition = condition_of(view, *split_version_name(name))
         for key in condition.silent or [condition.peak_path]:
             result.setdefault(key, spell)
@@ -124,7 +124,9 @@ def _limits(
         if any(number is not None for _, number in steps):
             is_decisive = not condition.silent and (OR if is_required else AND) not in joints
             with suppress_codes(Code.UNIT_MISMATCH):  # too large for the chart's unit
-                steps = [(us, None if it is None else change.value(it)) for us, it in steps]
+                steps = [
+                    (us, None if value is None else change.value(value)) for us, value in steps
+                ]
                 terms = is_required, is_decisive, condition.duration_us
                 yield Limit(name.partition("@")[0], sign, tuple(steps), key, *terms)
 

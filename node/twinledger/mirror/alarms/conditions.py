@@ -1,4 +1,4 @@
-"""A twin's condition: what needs attention, or else how much the lack of an alarm says.
+"""Reports a twin's condition: what needs attention, or why having no alarm may mean little.
 
 Three things need attention: an open alarm, one of `marks`, and the owner's report that the thing
 is lost.
@@ -113,7 +113,7 @@ def troubled(view: View, where: Filter = EVERY_TWIN, limit: int = TROUBLED_MAX) 
     marked = [
         row for row in rows if row.authors in rules and marks.is_mark(view, row.authors, row.key)
     ]
-    twin_ids = [*dict.fromkeys([*alarmed, *(it.twin_id for it in (*reported, *marked))])]
+    twin_ids = [*dict.fromkeys([*alarmed, *(row.twin_id for row in (*reported, *marked))])]
     if is_cut := is_cut or len(rows) == _ROWS_MAX or len(rules) == _RULES_MAX:
         doubts.append(TOO_MANY)
     return Troubled(twin_ids[:limit], is_cut or len(twin_ids) > limit, doubts)
@@ -189,7 +189,7 @@ def _of_twin(
     reasons = {
         Calm.RETIRED: twin.retired,
         Calm.HIDDEN: _is_hidden(view, twin, watching.values()),
-        Calm.NOT_CHECKED: not (is_checked and all(_reads(view, twin, it) for it in watching)),
+        Calm.NOT_CHECKED: not (is_checked and all(_reads(view, twin, rule) for rule in watching)),
         Calm.EMPTY: silence and silence.since_us is None,
         Calm.STALE: silence,
         Calm.UNWATCHED: not watching,
@@ -222,12 +222,12 @@ def _is_hidden(view: View, twin: TwinRecord, watching: Iterable[Condition]) -> b
     if view.visibility.whole:
         return False
     denied = view.visibility.access(twin).policy.paths_with(Effect.REVOKE)
-    paths = [EVENTS, *(it for it in denied if it.startswith(f"{EVENTS}/"))]
+    paths = [EVENTS, *(key for key in denied if key.startswith(f"{EVENTS}/"))]
     paths += [key for condition in watching for key in marks.keys_of(condition.rule)]
     if not all(view.visibility.reads(twin.twin_id, path) for path in paths):
         return True
     earlier = marks.possible_keys(view, twin.twin_id)
-    return not all(view.visibility.reads(twin.twin_id, it) for it in earlier)
+    return not all(view.visibility.reads(twin.twin_id, key) for key in earlier)
 
 
 def _reads(view: View, twin: TwinRecord, version: str) -> bool:

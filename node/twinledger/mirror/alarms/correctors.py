@@ -46,31 +46,33 @@ def correction_of(view: View, row: Alarm, *, is_private: bool) -> AlarmCorrectio
     def up_to(height: int) -> list[tuple[Origin, str]]:
         past = replace(view, height=min(view.height, height))
         kinds = (_public, _private) if is_private else (_public,)
-        return [it for lookup in wanted for kind in kinds for it in kind(past, lookup)]
+        return [
+            correction for lookup in wanted for kind in kinds for correction in kind(past, lookup)
+        ]
 
     every = earlier = up_to(view.height)
-    if any(it.height > row.corrected_height for it, _ in every):
+    if any(origin.height > row.corrected_height for origin, _ in every):
         earlier = up_to(row.corrected_height)
     if not earlier:
         return None
-    origin, reason = max(earlier, key=lambda it: it[0].height)
-    others = {name for it, _ in every for name in it.authors} - {*origin.authors}
+    origin, reason = max(earlier, key=lambda entry: entry[0].height)
+    others = {name for origin, _ in every for name in origin.authors} - {*origin.authors}
     rest_us = _rest_us(view, row, is_private=is_private) if before else 0
     return AlarmCorrection(reason, origin, before, tuple(sorted(others)), rest_us)
 
 
 def _rest_us(view: View, row: Alarm, *, is_private: bool) -> int:
     """Returns the length of the other alarms into which corrections have split its episode."""
-    it = episode_schema.alarms.c
+    columns = episode_schema.alarms.c
     names = ("twin_id", "name", "rule", "rule_version", "kind")
-    query = select(func.sum(it.held_us)).where(
-        *(it[name] == getattr(row, name) for name in (*names, "recorded_start_us")),
-        it.alarm_id != row.alarm_id,
-        it.state.in_([AlarmState.OPEN.value, AlarmState.CLOSED.value]),
+    query = select(func.sum(columns.held_us)).where(
+        *(columns[name] == getattr(row, name) for name in (*names, "recorded_start_us")),
+        columns.alarm_id != row.alarm_id,
+        columns.state.in_([AlarmState.OPEN.value, AlarmState.CLOSED.value]),
     )
     with coverage.opened_stores(view) as stores:
         own = (store.connection for store in stores if store.is_private == is_private)
-        return sum(int(each.scalar(query) or 0) for each in own)
+        return sum(int(connection.scalar(query) or 0) for connection in own)
 
 
 def is_outdated(view: View, row: Alarm, *, is_private: bool) -> bool:

@@ -1,4 +1,4 @@
-"""How far the readings are checked for a reader, and so what a list of alarms may lack."""
+"""Finds how far the readings are checked for a reader, and so what a list of alarms may lack."""
 # ruff: noqa: S608 - only constants become part of a statement
 
 import asyncio
@@ -73,7 +73,7 @@ def _heads(view: View, stores: list[Store]) -> list[Head]:
     if not all_rows(view.connection, "SELECT 1 FROM rule_versions LIMIT 1"):
         return []
     heads = {store.is_private: store.head for store in stores}
-    return [heads.get(it, Head()) for it in {False, view.has_private_series}]
+    return [heads.get(is_private, Head()) for is_private in {False, view.has_private_series}]
 
 
 def waits_for(view: View, height: int | None = None) -> int | None:
@@ -86,18 +86,20 @@ def waits_for(view: View, height: int | None = None) -> int | None:
 
 
 def has_checked(view: View, height: int, twin_ids: Collection[str]) -> bool:
-    """Returns whether the alarms of some twins rest on all their readings up to a height."""
+    """Returns whether the alarms of `twin_ids` rest on all their readings up to a height."""
     if not all_rows(view.connection, "SELECT 1 FROM rule_versions LIMIT 1"):
         return True
     is_private = any(bindings.keys_of_twin(view, twin_id) for twin_id in twin_ids)
     query = "SELECT twin_id FROM episode_tracks WHERE backlog != ''"
     with opened_stores(view) as stores:
-        by_kind = {it.is_private: it for it in stores}
+        by_kind = {store.is_private: store for store in stores}
         for kind in {False, is_private and not bindings.lacks_lake(view)}:
             if (store := by_kind.get(kind)) is None or store.head.height < height:
                 return False
             behind = all_rows(store.connection, query) if store.head.unchecked else []
-            if store.head.unchecked > len(behind) or any(it in twin_ids for (it,) in behind):
+            if store.head.unchecked > len(behind) or any(
+                twin_id in twin_ids for (twin_id,) in behind
+            ):
                 return False
     return True
 
@@ -134,8 +136,8 @@ def lateness(view: View, stores: list[Store]) -> list[str]:
 
 def doubts(view: View, stores: list[Store], twin_id: str | None, rule: str | None) -> list[str]:
     """Returns why a list may lack alarms. It does not depend on whether any is hidden."""
-    wanted = {name: it for name, it in (("twin_id", twin_id), ("rule", rule)) if it}
-    where = " AND ".join([*(f"{it} = ?" for it in wanted), "1 = 1"])
+    wanted = {name: value for name, value in (("twin_id", twin_id), ("rule", rule)) if value}
+    where = " AND ".join([*(f"{column} = ?" for column in wanted), "1 = 1"])
     notes = lateness(view, stores)
     if (height := unknown_before(view, rule)) > view.history_from:  # which has a warning of its own
         notes.append(f"{NOT_CHECKED}, since the mirror lacks earlier rules, before block {height}.")
@@ -176,7 +178,7 @@ def _blind_spots(view: View, store: Store, tracks: list[tuple[str, str, int]]) -
                 else set()
             )
         elif not own:
-            own = {it for (it,) in all_rows(store.connection, query, twin_id, rule)}
+            own = {value for (value,) in all_rows(store.connection, query, twin_id, rule)}
         for reason in own - {PRUNED}:  # which has a warning of its own
             reasons.setdefault(reason, {})[twin_id] = None
     for reason, twin_ids in sorted(reasons.items()):

@@ -211,7 +211,7 @@ def _custodians_of(view: View, alarm: RaisedAlarm) -> tuple[AlarmCustodian, ...]
 
 
 def _shares(tenures: list[custody.Tenure], parts: list[_HeldTime]) -> dict[str, int]:
-    """Returns for how long each member had the twin during some times."""
+    """Returns for how long each member had the twin during the periods `parts`."""
     held = Counter[str]()
     for member, period in tenures:
         for from_us, length_us in parts:

@@ -101,9 +101,10 @@ def time_out_of_range(
             ANSWER_TOO_LARGE or ANSWER_INCOMPLETE.
     """
     check_limit(limit)
-    paging = Paging.resume(
-        view, after, ("time out of range", rule, twin_id, *[holding] * bool(holding)), int
-    )
+    question: tuple[object, ...] = ("time out of range", rule, twin_id)
+    if holding:
+        question += (holding,)
+    paging = Paging.resume(view, after, question, int)
     period = _period(view, from_us, to_us)
     with opened_stores(view) as stores:
         _refuse_lateness(view, stores)
@@ -127,7 +128,12 @@ def time_out_of_range(
     ]:
         own = (exposure for exposure in every if reason in exposure.not_checked)
         twin_ids = [
-            *dict.fromkeys(it.twin_id + f" with {it.member}" * bool(it.member) for it in own)
+            *dict.fromkeys(
+                f"{exposure.twin_id} with {exposure.member}"
+                if exposure.member
+                else exposure.twin_id
+                for exposure in own
+            )
         ]
         warnings.append(f"{NOT_CHECKED}, since {reason}: {first_few(twin_ids, _NAMED_MAX)}.")
     first = max(paging.position[0], 0) if paging.position else 0
@@ -214,7 +220,7 @@ def _period(view: View, from_us: int | None, to_us: int | None) -> Period:
     if from_us is not None and to_us is not None and to_us <= from_us:
         raise LedgerError(Code.BAD_REQUEST, "the period ends before it begins")
     last_us = view.visibility.time_us + SAMPLE_LEAD_US_MAX + 1
-    return Period(*(max(0, min(it, last_us)) for it in Period.of(from_us, to_us)))
+    return Period(*(max(0, min(time_us, last_us)) for time_us in Period.of(from_us, to_us)))
 
 
 def _end(end_us: int) -> int | None:
@@ -268,10 +274,12 @@ def _find_blind(view: View, subjects: Sequence[_Subject]) -> None:
             periods = access.unreadable(view, source, subject.store.head)
             lost += [(subject, a, why, Lookup(source, b, END_US, False)) for a, b, why in periods]
         if track.backlog and any(
-            access.unreadable(view, each, subject.store.head) for each in inputs.sources
+            access.unreadable(view, source, subject.store.head) for source in inputs.sources
         ):
             subject.blind = [(0, END_US, _UNDER_WAY)]  # its periods are the times of hidden samples
-    following = nearest(view, [it[3] for it in lost], 1)  # a hidden value holds until then
+    following = nearest(
+        view, [stretch[3] for stretch in lost], 1
+    )  # a hidden value holds until then
     for (subject, from_us, reason, _), later in zip(lost, following, strict=True):
         subject.blind.append((from_us, later[0][0] if later else END_US, reason))
 
@@ -284,10 +292,10 @@ def _find_samples(view: View, subjects: Sequence[_Subject]) -> None:
         if is_series(source.key)
     ]
     for count in (1, -1):
-        for (it, _), own in zip(
-            wanted, nearest(view, [it[1] for it in wanted], count), strict=True
+        for (asker, _), own in zip(
+            wanted, nearest(view, [request[1] for request in wanted], count), strict=True
         ):
-            it.times_us += [reading[0] for reading in own]
+            asker.times_us += [reading[0] for reading in own]
 
 
 def _find_blanks(view: View, subjects: Sequence[_Subject]) -> None:
@@ -318,33 +326,33 @@ def _find_blanks(view: View, subjects: Sequence[_Subject]) -> None:
         subject.has_blank |= not any([*islice(readings, len(own))])
 
 
-def _exposure(view: View, it: _Subject) -> TwinExposure:
+def _exposure(view: View, subject: _Subject) -> TwinExposure:
     refuse_when_late(view.connection)
-    period = it.period
-    reasons = {reason for *ends, reason in it.blind if period.within(Period(*ends))}
-    if _is_reopened(it):
+    period = subject.period
+    reasons = {reason for *ends, reason in subject.blind if period.within(Period(*ends))}
+    if _is_reopened(subject):
         reasons.add(ERASED)
     for reason in sorted(reasons - {_ENDED}):
-        _refuse_partial(view, it, reason)
-    has_samples = bool(it.inputs and it.inputs.condition.has_samples)
+        _refuse_partial(view, subject, reason)
+    has_samples = bool(subject.inputs and subject.inputs.condition.has_samples)
     sums = []
-    if has_samples and not it.times_us and not reasons:
+    if has_samples and not subject.times_us and not reasons:
         reasons.add("the period has no readings")
-    elif has_samples and it.has_blank and not reasons:
+    elif has_samples and subject.has_blank and not reasons:
         reasons.add("a part of the period has no readings")
-    tail = f"CASE WHEN end_us = {it.cut_us:d} THEN counted_us - moment_us ELSE 0 END"
+    tail = f"CASE WHEN end_us = {subject.cut_us:d} THEN counted_us - moment_us ELSE 0 END"
     query = f"""SELECT state, reason, count(*), sum(held_us - {tail}), min(start_us),
-        max(counted_us - {tail}), count(nullif(end_us, {it.cut_us:d})),
+        max(counted_us - {tail}), count(nullif(end_us, {subject.cut_us:d})),
         sum(gap_us - CASE WHEN {tail} > {GAP_US:d} THEN {tail} ELSE 0 END)
         {_NEAR} GROUP BY state, reason"""
-    for as_recorded in it.track.layers:
+    for as_recorded in subject.track.layers:
         count = held_us = open_us = gap_us = 0
-        for part in filter(None, (period.within(clear) for clear in it.clear())):
+        for part in filter(None, (period.within(clear) for clear in subject.clear())):
             for state, reason, number, sum_us, first_us, last_us, ended, gaps_us in all_rows(
-                it.store.connection, query, *it.near(part, as_recorded=as_recorded)
+                subject.store.connection, query, *subject.near(part, as_recorded=as_recorded)
             ):
                 if state in (State.UNKNOWN, State.FAILED) and not as_recorded:
-                    _refuse_partial(view, it, reason)
+                    _refuse_partial(view, subject, reason)
                 if state != State.HELD:
                     reasons.update([] if as_recorded else [reason])
                     continue
@@ -352,15 +360,20 @@ def _exposure(view: View, it: _Subject) -> TwinExposure:
                 count = count + number
                 held_us = held_us + max(int(sum_us) - outside_us, 0)
                 gap_us += int(gaps_us)
-                until_us = min(part.to_us, view.visibility.time_us, it.cut_us)
-                open_us += max(until_us - max(last_us, part.from_us), 0) * (ended < number)
+                until_us = min(part.to_us, view.visibility.time_us, subject.cut_us)
+                is_open = ended < number
+                open_us += max(until_us - max(last_us, part.from_us), 0) if is_open else 0
         held_us, open_us = (held_us, open_us) if has_samples else (held_us + open_us, 0)
         sums.append((count, held_us, open_us, min(gap_us, held_us)))
     return TwinExposure(
-        *(it.track.twin_id, it.track.rule_version, *sums[0]),
+        *(subject.track.twin_id, subject.track.rule_version, *sums[0]),
         sums[-1][1] if sums[-1][1] != sums[0][1] else None,
-        *(min(it.times_us, default=None), max(it.times_us, default=None), tuple(sorted(reasons))),
-        it.member,
+        *(
+            min(subject.times_us, default=None),
+            max(subject.times_us, default=None),
+            tuple(sorted(reasons)),
+        ),
+        subject.member,
     )
 
 
@@ -383,17 +396,26 @@ def _refuse_partial(view: View, subject: _Subject, reason: str) -> None:
         raise LedgerError(Code.ANSWER_INCOMPLETE, detail)
 
 
-def _spell(subject: _Subject, it: Episode, clear: Period) -> Spell:
-    start_us = max(it.start_us, clear.from_us)
-    end_us = min(it.to_us, clear.to_us)
-    if it.state != State.HELD:
-        return Spell(start_us, _end(end_us), not_checked=it.reason)
-    if it.end_us == subject.cut_us:
-        it = it.up_to_last_reading()
-    if (clear.from_us and it.start_us <= clear.from_us) or (
-        clear.to_us < END_US and clear.to_us <= it.to_us
+def _spell(subject: _Subject, episode: Episode, clear: Period) -> Spell:
+    start_us = max(episode.start_us, clear.from_us)
+    end_us = min(episode.to_us, clear.to_us)
+    if episode.state != State.HELD:
+        return Spell(start_us, _end(end_us), not_checked=episode.reason)
+    if episode.end_us == subject.cut_us:
+        episode = episode.up_to_last_reading()
+    if (clear.from_us and episode.start_us <= clear.from_us) or (
+        clear.to_us < END_US and clear.to_us <= episode.to_us
     ):
-        held_us = min(it.counted_us, end_us) - start_us
+        held_us = min(episode.counted_us, end_us) - start_us
         return Spell(start_us, _end(end_us), max(held_us, 0), in_part=True)
-    figures = it.peak, it.peak_us, subject.track.unit, it.gaps, it.gap_us, it.confirmed
-    return Spell(start_us, it.end_us, it.held_us, *figures, is_too_short=not it.may_last)
+    figures = (
+        episode.peak,
+        episode.peak_us,
+        subject.track.unit,
+        episode.gaps,
+        episode.gap_us,
+        episode.confirmed,
+    )
+    return Spell(
+        start_us, episode.end_us, episode.held_us, *figures, is_too_short=not episode.may_last
+    )

@@ -46,7 +46,7 @@ class MemberExposure:
     """The sums of the times in which one member had its `twins`. See `TwinExposure`.
 
     Attributes:
-        affected: Those of its twins with an episode in that time.
+        affected: The member's twins with an episode in that time.
         complete: Whether all of that time was checked.
     """
 
@@ -62,16 +62,17 @@ class MemberExposure:
     @property
     def remarks(self) -> str:
         """The limits of its figures, in words."""
-        return "; ".join([*["not fully checked"] * (not self.complete), *_remarks(self)])
+        remarks = [] if self.complete else ["not fully checked"]
+        return "; ".join([*remarks, *_remarks(self)])
 
 
-def _remarks(it: TwinExposure | MemberExposure) -> Iterator[str]:
-    if it.gap_us:
-        yield f"up to {sentences.minutes(it.gap_us)} of them in gaps of the data"
-    if it.unconfirmed_us:
-        yield f"perhaps {sentences.length(it.unconfirmed_us)} more, without readings"
-    if it.recorded_held_us is not None:
-        yield f"{sentences.minutes(it.recorded_held_us)} minutes before corrections"
+def _remarks(exposure: TwinExposure | MemberExposure) -> Iterator[str]:
+    if exposure.gap_us:
+        yield f"up to {sentences.minutes(exposure.gap_us)} of them in gaps of the data"
+    if exposure.unconfirmed_us:
+        yield f"perhaps {sentences.length(exposure.unconfirmed_us)} more, without readings"
+    if exposure.recorded_held_us is not None:
+        yield f"{sentences.minutes(exposure.recorded_held_us)} minutes before corrections"
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,14 +107,14 @@ class Exposure:
         """The answer in words."""
         subject = f"condition of {self.rule}"
         twins = plural(self.twins, "twin")
-        during = f" {self.holding}" * bool(self.holding)
+        during = f" {self.holding}" if self.holding else ""
         if self.affected:
-            length = "at least " * (not (self.complete or self.gap_us)) + sentences.length(
-                self.held_us
-            )
-            gaps = f" Up to {sentences.length(self.gap_us)} of that had no readings." * bool(
-                self.gap_us
-            )
+            length = sentences.length(self.held_us)
+            gaps = ""
+            if self.gap_us:
+                gaps = f" Up to {sentences.length(self.gap_us)} of that had no readings."
+            elif not self.complete:
+                length = f"at least {length}"
             share = f", on {self.affected:,} of {twins}" if self.twins > 1 else ""
             return f"The {subject} held for {length}{during}{share}.{gaps}"
         if self.complete:

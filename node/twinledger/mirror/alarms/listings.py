@@ -1,4 +1,4 @@
-"""The tables that have alarms. Each gives those that a reader wants and may see, the newest first.
+"""Lists alarms from each table that has them: filtered, checked for rights, the newest first.
 
 An event is in `Events` until the mirror has compared it with the readings, and then a part of a row
 of `PublicRows`. One that no rule raised stays in `Events`.
@@ -83,7 +83,7 @@ class Listing(Protocol):
         """Yields at least those among them that are the newest of their twin and name."""
 
     def total(self, where: AlarmFilter, most: int) -> tuple[int, bool]:
-        """Returns the number of alarms in at most so many rows, and whether there may be more."""
+        """Returns the number of alarms in at most `most` rows, and whether there may be more."""
 
 
 def listings_of(view: View, stores: list[Store]) -> list[Listing]:
@@ -93,7 +93,7 @@ def listings_of(view: View, stores: list[Store]) -> list[Listing]:
 
 
 def merged(streams: Iterable[Iterator[Entry]]) -> Iterator[Entry]:
-    """Yields the entries of some streams, the newest first."""
+    """Yields the entries of all `streams`, the newest first."""
     return heapq.merge(*streams, key=attrgetter("key"), reverse=True)
 
 
@@ -108,10 +108,11 @@ class Events:
         """Merges the groups below the position with those that earlier pages have reached."""
         heads = [*islice(_fetched(self.view.connection, self._groups(where), position), count)]
         if position:
-            alike = (_ALARMS[it] == _COUNTS[it] for it in _GROUP)
+            alike = (_ALARMS[column] == _COUNTS[column] for column in _GROUP)
             rest = _before(position, self._judged(), *alike).limit(1)
             height, version = (
-                rest.with_only_columns(_ALARMS[it]).label(it) for it in ("height", "version")
+                rest.with_only_columns(_ALARMS[column]).label(column)
+                for column in ("height", "version")
             )
             query = self._groups(where)
             query = query.with_only_columns(
@@ -119,7 +120,7 @@ class Events:
             )
             query = query.where(_COUNTS.height >= position.height, ~_is_below(_COUNTS, position))
             begun = query.subquery()
-            ordered = select(begun).order_by(*(begun.c[it].desc() for it in _ORDER))
+            ordered = select(begun).order_by(*(begun.c[column].desc() for column in _ORDER))
             heads += self.view.rows(ordered.where(begun.c.height.is_not(None)).limit(count))
         return merged(self._from(where, head, count) for head in heads)
 
@@ -132,7 +133,7 @@ class Events:
         """Counts events one by one only where a part of a group has been compared."""
         judged = self._judged()
         rest = select(func.count()).where(
-            *(_ALARMS[it] == _COUNTS[it] for it in _GROUP), _ALARMS.version > judged
+            *(_ALARMS[column] == _COUNTS[column] for column in _GROUP), _ALARMS.version > judged
         )
         count = case((judged == 0, _COUNTS["count"]), else_=rest.scalar_subquery()).label("events")
         counts = self._groups(where).with_only_columns(count).limit(most).subquery().c.events
@@ -150,7 +151,7 @@ class Events:
 
     def _groups(self, where: AlarmFilter) -> Select[Any]:
         judged = self._judged()
-        columns = (_COUNTS[it] for it in (*_ORDER, "name", "rule"))
+        columns = (_COUNTS[column] for column in (*_ORDER, "name", "rule"))
         query = select(*columns, judged.label("judged")).where(
             false() if where.dismissed else _COUNTS.closed == where.closed, _COUNTS.version > judged
         )
@@ -161,7 +162,7 @@ class Events:
         key = Key(head.height, head.twin_id, head.version)
         yield Entry(key, head.name)
         group = (head.twin_id, head.name, where.closed, head.rule)
-        alike = (_ALARMS[name] == it for name, it in zip(_GROUP, group, strict=True))
+        alike = (_ALARMS[name] == value for name, value in zip(_GROUP, group, strict=True))
         for row in self.view.rows(_before(key, head.judged, *alike).limit(count)):
             yield Entry(Key(*row), head.name)
 
@@ -182,8 +183,10 @@ class PublicRows:
         if self._may_hide():
             return self._visible(where, position)
         other = alias(episode_schema.alarms, "newer").c
-        alike = ("state", "twin_id", "name", *["rule"] * bool(where.rule))
-        newer = select(other.height).where(*(other[it] == _ROWS[it] for it in alike))
+        alike = ["state", "twin_id", "name"]
+        if where.rule:
+            alike.append("rule")
+        newer = select(other.height).where(*(other[column] == _ROWS[column] for column in alike))
         return self._visible(where, position, ~newer.where(other.height > _ROWS.height).exists())
 
     def total(self, where: AlarmFilter, most: int) -> tuple[int, bool]:
@@ -262,19 +265,19 @@ def _fetched(store: Connection, query: Select[Any], position: Key | None) -> Ite
     """Yields the rows of a query below a position, the newest first, in growing batches."""
     columns = query.selected_columns
     order = _order(columns)
-    query = query.order_by(*(columns[it].desc() for it in order))
+    query = query.order_by(*(columns[column].desc() for column in order))
     for size in chain(_BATCHES, repeat(_BATCHES[-1])):
         rest = query.where(_is_below(columns, position)) if position else query
         rows = store.execute(rest.limit(size)).all()
         yield from rows
         if len(rows) < size:
             return
-        position = Key(*(getattr(rows[-1], it) for it in order))
+        position = Key(*(getattr(rows[-1], column) for column in order))
 
 
 def _before(position: Key, judged: Sql | int, *of_group: Sql) -> Select[Any]:
     """Returns the query for the keys of one group's events below a position, the newest first."""
-    query: Select[Any] = select(*(_ALARMS[it] for it in _ORDER))
+    query: Select[Any] = select(*(_ALARMS[column] for column in _ORDER))
     # As an expression, the version does not draw the database to all of the twin's events.
     query = query.where(*of_group, _is_below(_ALARMS, position), _ALARMS.version + 0 > judged)
     return query.order_by(_ALARMS.height.desc(), _ALARMS.version.desc())
@@ -286,15 +289,15 @@ def _order(columns: Any) -> tuple[str, ...]:
 
 def _is_below(columns: Any, position: Key) -> Sql:
     order = _order(columns)
-    own = tuple_(*(columns[it] for it in order))
-    start = tuple_(*(literal(getattr(position, it), columns[it].type) for it in order))
+    own = tuple_(*(columns[column] for column in order))
+    start = tuple_(*(literal(getattr(position, column), columns[column].type) for column in order))
     is_tie_below = position.alarm_id and "alarm_id" not in order
     return and_(columns.height <= position.height, own <= start if is_tie_below else own < start)
 
 
 def _wanted(columns: Any, where: AlarmFilter) -> list[Sql]:
     wanted = {"twin_id": where.twin_id, "name": where.name, "rule": where.rule}
-    return [columns[name] == it for name, it in wanted.items() if it]
+    return [columns[name] == value for name, value in wanted.items() if value]
 
 
 def _allowed(view: View, columns: Any, where: AlarmFilter) -> list[Sql]:

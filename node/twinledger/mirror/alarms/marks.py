@@ -71,8 +71,8 @@ def possible_keys(view: View, twin_id: str) -> set[str]:
 
 
 def of_twins(view: View, twin_ids: Sequence[str]) -> dict[str, list[Mark]]:
-    """Returns the marks of some twins. It ignores rights."""
-    others = (it for it in _PROPERTY if it.name not in ("twin_id", "authors"))
+    """Returns the marks of `twin_ids`. It ignores rights."""
+    others = (column for column in _PROPERTY if column.name not in ("twin_id", "authors"))
     query = candidates().add_columns(*others).order_by(_PROPERTY.path)
     marks: dict[str, list[Mark]] = {twin_id: [] for twin_id in twin_ids}
     for row in view.rows(query.where(_PROPERTY.twin_id.in_(listed_ids(view, twin_ids)))):

@@ -35,7 +35,7 @@ class Offered(NamedTuple):
     """A twin that changes hands.
 
     Attributes:
-        rights: Those by which the reader sees its condition.
+        rights: The rights by which the reader sees the twin's condition.
         alarms: The newest open alarm of each name, with the number of those of that name.
     """
 

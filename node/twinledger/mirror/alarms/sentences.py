@@ -32,8 +32,13 @@ def peak(spell: Spell) -> str:
 
 
 def _extent(spell: Spell, *, in_total: bool = False) -> str:
-    parts = [length(spell.held_us) + " in total" * (in_total or spell.is_sum)] * bool(spell.held_us)
-    return ", ".join(parts + [f"peak {peak(spell)}"] * (spell.peak is not None))
+    parts = []
+    if spell.held_us:
+        suffix = " in total" if in_total or spell.is_sum else ""
+        parts.append(length(spell.held_us) + suffix)
+    if spell.peak is not None:
+        parts.append(f"peak {peak(spell)}")
+    return ", ".join(parts)
 
 
 def figures(alarm: RaisedAlarm, moment: Callable[[int], str] = phrases.moment) -> str:
@@ -47,7 +52,7 @@ def figures(alarm: RaisedAlarm, moment: Callable[[int], str] = phrases.moment) -
 def status(alarm: RaisedAlarm) -> str:
     """Returns a few words on how it stands, such as `still holds, unconfirmed`; or nothing."""
     if alarm.verdict is Verdict.UNFOUNDED:
-        return "not borne out by the readings" + f", {_OUTDATED}" * alarm.is_outdated
+        return "not borne out by the readings" + (f", {_OUTDATED}" if alarm.is_outdated else "")
     if alarm.state is AlarmState.RESOLVED:
         return "finished"
     if alarm.kind in (Kind.RECALL, Kind.UNSENT) or not alarm.rule:
@@ -71,20 +76,20 @@ def status(alarm: RaisedAlarm) -> str:
 
 def correction(alarm: RaisedAlarm) -> str:
     """Returns a sentence with who corrected its readings, and both figures; or nothing."""
-    if (it := alarm.correction) is None:
+    if (correction := alarm.correction) is None:
         return ""
     before, after = (
         (_extent(spell) or "one moment") if spell else "no episode"
-        for spell in (it.before, alarm.episode)
+        for spell in (correction.before, alarm.episode)
     )
-    if it.before and it.before.end_us is None and not alarm.holds:
+    if correction.before and correction.before.end_us is None and not alarm.holds:
         before += ", without an end"
-    if it.rest_us:
-        after += f", and {length(it.rest_us)} more in other alarms"
-    authors = phrases.names(it.origin.authors)
-    reason = phrases.for_reason(it.reason)
+    if correction.rest_us:
+        after += f", and {length(correction.rest_us)} more in other alarms"
+    authors = phrases.names(correction.origin.authors)
+    reason = phrases.for_reason(correction.reason)
     text = f"Corrected by {authors}, {reason}. Before: {before}. After: {after}."
-    others = phrases.names(it.other_authors)
+    others = phrases.names(correction.other_authors)
     return f"{text} Other corrections of that period: {others}." if others else text
 
 
@@ -111,8 +116,10 @@ def custody(alarm: RaisedAlarm) -> str:
     if not alarm.custodians[1:]:
         return "".join(f"{custodian.member} had it then." for custodian in alarm.custodians)
     first, *later = (
-        it.member if it.held_us is None else f"{it.member} ({length(it.held_us)})"
-        for it in alarm.custodians
+        custodian.member
+        if custodian.held_us is None
+        else f"{custodian.member} ({length(custodian.held_us)})"
+        for custodian in alarm.custodians
     )
     return f"It began with {first}, and went on with {phrases.listing(later)}."
 

@@ -1,4 +1,4 @@
-"""Series without recent readings. No alarm about such a series does not mean that all is well.
+"""Finds series without recent readings, for which having no alarm does not mean all is well.
 
 A series is *stale* once it has missed five readings, and at least an hour. Its interval is its mean
 one, or that of its last day if this is shorter, and at most a week.
@@ -23,7 +23,7 @@ from twinledger.mirror.reading import path_values
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX, is_series
 from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.sql.aliases import Sql, alias
-from twinledger.mirror.reading.sql.bindings import Bound
+from twinledger.mirror.reading.sql.bindings import ReadableSeries
 from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.sql.private import fleet
@@ -83,9 +83,13 @@ def of_twin(view: View, twin: TwinRecord) -> Silence | None:
     ]
     series = [source for source in inputs if is_series(source[1])]
     silent = {source: silence for source in inputs if (silence := _silence(view, *source))}
-    is_blind = all(it in silent for it in series)
-    for it, silence in silent.items():  # an optional value may be missing, but not stale
-        if it in needed or silence.since_us is not None or (is_blind and it in series):
+    is_blind = all(source in silent for source in series)
+    for series_key, silence in silent.items():  # an optional value may be missing, but not stale
+        if (
+            series_key in needed
+            or silence.since_us is not None
+            or (is_blind and series_key in series)
+        ):
             return silence
     if series:
         return None
@@ -101,7 +105,8 @@ def _inputs(view: View, twin: TwinRecord, paths: Iterable[str]) -> Iterator[tupl
             name, rest = related_path(path)
             links = select(schema.relationships.c.target_id).limit(_INPUTS_MAX)
             targets = [
-                it for (it,) in view.rows(links.filter_by(source_id=twin.twin_id, name=name))
+                target_id
+                for (target_id,) in view.rows(links.filter_by(source_id=twin.twin_id, name=name))
             ]
             pairs = [
                 (target, rest)
@@ -130,14 +135,16 @@ def _silence(view: View, twin_id: str, path: str) -> Silence | None:
     if path.startswith(RELATIONSHIP_PREFIX):
         return Silence(twin_id, path, None)
     if not is_series(path):
-        (section, _, name), it = path.partition("/"), schema.properties.c
-        own = select(it.path).filter_by(twin_id=twin_id, section=section).limit(1)
-        is_part = (it.path > f"{name}/") & (it.path < f"{name}0")
-        has_parts = view.row(own.where(is_part | (it.path == name))) is not None
+        (section, _, name), columns = path.partition("/"), schema.properties.c
+        own = select(columns.path).filter_by(twin_id=twin_id, section=section).limit(1)
+        is_part = (columns.path > f"{name}/") & (columns.path < f"{name}0")
+        has_parts = view.row(own.where(is_part | (columns.path == name))) is not None
         return (
             None if has_parts or _has_value(view, twin_id, path) else Silence(twin_id, path, None)
         )
-    span = max(_spans(view, twin_id, with_parents(path)), key=lambda it: it.stale_us, default=None)
+    span = max(
+        _spans(view, twin_id, with_parents(path)), key=lambda span: span.stale_us, default=None
+    )
     if span and _is_stale(view, span):
         return Silence(twin_id, span.key, span.latest_us)
     is_there = span and (span.key == path or _has_value(view, twin_id, path))
@@ -156,7 +163,7 @@ def _is_stale(view: View, span: _Span) -> bool:
         return age_us > HOUR_US
     if bound := bindings.find(view, span.twin_id, span.key):
         sums = fleet.sums(view, [bound], Period.of(day_us, day_us + DAY_US)).values()
-        count = sum(it.samples for it in sums)
+        count = sum(part.samples for part in sums)
     else:
         day = {"twin_id": span.twin_id, "period": "day", "from_us": day_us}
         query = select(schema.totals.c["count"]).filter_by(**day)
@@ -174,23 +181,25 @@ def with_parents(path: str) -> list[str]:
 
 
 def _spans(view: View, twin_id: str, keys: Sequence[str]) -> Iterator[_Span]:
-    """Yields the readable series with some keys, or else any.
+    """Yields the twin's readable series that have one of `keys`, or all if `keys` is empty.
 
     A private one whose newest period is hidden may have later readings, so it is not stale.
     """
     series = schema.series.c
     key = SERIES_PREFIX + series.name
     query = select(series.twin_id, key, series["count"], series.earliest_us, series.latest_us)
-    query = query.where(series.twin_id == twin_id, *[key.in_(sorted(keys))] * bool(keys))
+    query = query.where(series.twin_id == twin_id)
+    if keys:
+        query = query.where(key.in_(sorted(keys)))
     rows = view.rows(query.order_by(series.latest_us.desc()).limit(_SERIES_MAX))
     yield from (_Span(*row) for row in rows if view.visibility.reads(TwinId(twin_id), row[1]))
-    names = [it for it in bindings.keys_of_twin(view, twin_id) if it in keys or not keys]
+    names = [key for key in bindings.keys_of_twin(view, twin_id) if key in keys or not keys]
     private = filter(None, (bindings.find(view, twin_id, name) for name in names[:_SERIES_MAX]))
     yield from _private_spans(view, [*private])
 
 
-def _private_spans(view: View, private: Sequence[Bound]) -> Iterator[_Span]:
-    known = [it for it in private if len(it.bindings) - 1 in it.readable]
+def _private_spans(view: View, private: Sequence[ReadableSeries]) -> Iterator[_Span]:
+    known = [series for series in private if len(series.bindings) - 1 in series.readable]
     sums = fleet.sums(view, known, ALWAYS) if known else {}
     now_us = view.visibility.time_us
     for bound in private:
@@ -198,17 +207,19 @@ def _private_spans(view: View, private: Sequence[Bound]) -> Iterator[_Span]:
             yield _Span(bound.twin_id, bound.key, own.samples, own.earliest_us, own.latest_us)
         elif len(bound.bindings) - 1 not in bound.readable:
             yield _Span(bound.twin_id, bound.key, 1, now_us, now_us)
-        elif any(not each.erased for each in bound.hidden):  # readings may precede the own period
+        elif any(
+            not stretch.erased for stretch in bound.hidden
+        ):  # readings may precede the own period
             yield _Span(
                 bound.twin_id, bound.key, 1, bound.bindings[-1].from_us, bound.bindings[-1].from_us
             )
 
 
-def recent_among(view: View, private: Sequence[Bound]) -> list[Bound]:
+def recent_among(view: View, private: Sequence[ReadableSeries]) -> list[ReadableSeries]:
     """Returns those of many private series that have readings, and are not stale."""
     now_us = view.visibility.time_us
-    by_name = {(it.twin_id, it.key): it for it in private}
-    recent = list[Bound]()
+    by_name = {(series.twin_id, series.key): series for series in private}
+    recent = list[ReadableSeries]()
     by_day = defaultdict[int, list[_Span]](list)
     for span in _private_spans(view, private):
         if now_us - span.latest_us <= HOUR_US:
@@ -216,7 +227,7 @@ def recent_among(view: View, private: Sequence[Bound]) -> list[Bound]:
         elif span.stale_us >= now_us:
             by_day[span.latest_us // DAY_US * DAY_US].append(span)
     for day_us, spans in by_day.items():
-        series = [by_name[it.twin_id, it.key] for it in spans]
+        series = [by_name[span.twin_id, span.key] for span in spans]
         sums = fleet.sums(view, series, Period.of(day_us, day_us + DAY_US))
         for span, bound in zip(spans, series, strict=True):
             count = sums[bound.number].samples if bound.number in sums else 0

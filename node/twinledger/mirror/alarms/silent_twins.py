@@ -58,7 +58,7 @@ class _Inputs(NamedTuple):
 
 @dataclass(slots=True)
 class _Bound:
-    """The twins that some versions of rules may bind."""
+    """The twins that a set of rule versions may bind."""
 
     owners_and_models: set[tuple[str, str]] = field(default_factory=set)
     twin_ids: list[str] = field(default_factory=list)
@@ -66,8 +66,10 @@ class _Bound:
 
     def query(self, view: View) -> Select[Any]:
         """Returns the ids of those that are not retired."""
-        it = schema.followed_rules.c
-        following = select(it.twin_id).where(tuple_(it.rule, it.version).in_(self.followed))
+        followed = schema.followed_rules.c
+        following = select(followed.twin_id).where(
+            tuple_(followed.rule, followed.version).in_(self.followed)
+        )
         is_bound = or_(
             tuple_(_TWIN.owner, _TWIN.model).in_(sorted(self.owners_and_models)),
             _TWIN.twin_id.in_(listed_ids(view, self.twin_ids)),

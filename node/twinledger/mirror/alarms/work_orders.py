@@ -34,7 +34,7 @@ def closable(view: View, limit: int) -> tuple[list[str], bool]:
 
 
 def of_twin(view: View, twin_id: str, limit: int) -> tuple[list[str], bool]:
-    """Does the same for the readable ones that point to a twin, or are that twin."""
+    """Returns the readable work orders for or with a twin's id, and whether there may be more."""
     ids, is_cut = _newest(view, view.twin(twin_id).twin_id)
     return ids[:limit], is_cut or len(ids) > limit
 
@@ -76,7 +76,7 @@ def created_models(view: View) -> frozenset[str] | None:
     rows = view.rows(select(text).where(text.contains("  create ")).limit(_RULES_MAX))
     if len(rows) == _RULES_MAX:
         return None
-    return frozenset(model for (each,) in rows for model in _models_in(each))
+    return frozenset(model for (rule_text,) in rows for model in _models_in(rule_text))
 
 
 @lru_cache(_RULES_MAX)

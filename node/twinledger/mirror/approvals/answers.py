@@ -85,8 +85,8 @@ class RuleChanges:
     Attributes:
         known: False if the twin does not exist, or is hidden and nobody who sees it asks you.
         ending: The versions of rules that would no longer bind it.
-        starting: Those that would begin to.
-        following: Those that come with the twin to its new owner, as the transfer lists them.
+        starting: The versions of rules that would begin to bind it.
+        following: The rules that come with the twin to its new owner, as the transfer lists them.
     """
 
     twin_id: str

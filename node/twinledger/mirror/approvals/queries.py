@@ -1,4 +1,4 @@
-"""The questions about approvals. The node's own `Visibility.reads_approval` decides on each.
+"""The queries about approvals. The node's own `Visibility.reads_approval` decides who sees each.
 
 SQL only leaves out those that are certainly hidden. A cursor is always the number of a listed
 approval, and a page has one only if a readable approval follows.

@@ -1,4 +1,4 @@
-"""Puts a case together within its size.
+"""Assembles the evidence file of a case within its size limit.
 
 Each kind of content first gets a share, so that none crowds out the others. Alarms and work orders
 then take all that they need. Charts get only what is left after that.
@@ -160,7 +160,7 @@ class _Assembly:
             series.refine(draft.room // (len(charts) - position))
 
     def _add_models(self, bytes_max: int, twin_ids: list[str]) -> None:
-        """Adds the models of some twins in the draft, each with all that it builds on."""
+        """Adds the models of those `twin_ids` that are in the draft, with all they build on."""
         draft = self._draft
         floor = self._draft.room - bytes_max
         height = self._scope.newest if self._series or self._custody.total else self._states.end

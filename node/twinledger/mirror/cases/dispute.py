@@ -48,7 +48,7 @@ _WIDER_HOURS: Final = (1, 2, 3, 4, 6, 12, 24)
 """By how much an end of a period may move, so that it cuts no episode."""
 _ALARMS_MAX: Final = 100
 _LEGS_MAX: Final = 16
-"""Of so many of its newest legs the readings are searched, for a reader who lacks others."""
+"""For a reader who lacks other legs, the readings of this many newest legs are searched."""
 
 
 class Scanned(NamedTuple):
@@ -91,8 +91,14 @@ def alarm_names(view: View, twin_id: str) -> list[str]:
     versions = (
         (rule, term.version) for rule, terms in terms_of(view, twin).items() for term in terms
     )
-    names = {each for version in versions for each in condition_of(view, *version).names}
-    return sorted(it for it in names if view.visibility.reads(twin.twin_id, f"{EVENTS}/{it}"))
+    names = {
+        event_name for version in versions for event_name in condition_of(view, *version).names
+    }
+    return sorted(
+        event_name
+        for event_name in names
+        if view.visibility.reads(twin.twin_id, f"{EVENTS}/{event_name}")
+    )
 
 
 def find(view: View, request: CaseRequest) -> Dispute:
@@ -173,30 +179,38 @@ def scan(view: View, inputs: Inputs, from_us: int, to_us: int, *, as_recorded: b
     held = [
         episode for episode in episodes_of(inputs.condition, pieces) if episode.state == State.HELD
     ]
-    sampled = (it for it in loaded if is_series(it[1]) and it[3] and it[2] is not None)
-    return Scanned(held, [it[0] for it in sampled])
+    sampled = (
+        reading
+        for reading in loaded
+        if is_series(reading[1]) and reading[3] and reading[2] is not None
+    )
+    return Scanned(held, [reading[0] for reading in sampled])
 
 
 def _load(view: View, request: readings.Request) -> tuple[list[Reading], int]:
     """Where private readings are hidden or lost, the public ones count, as for a verifier."""
     ((loaded, end_us),) = readings.load(view, [request], READINGS_MAX)
-    lost = {it.column: it.lost for it in request.inputs.sources if it.lost}
+    lost = {source.column: source.lost for source in request.inputs.sources if source.lost}
     if not lost:
         return loaded, end_us
     lacking = (source for source in request.inputs.sources if source.lost)
     sources = [replace(source, bound=None, lost=(), reopened=()) for source in lacking]
     request = request._replace(inputs=replace(request.inputs, sources=sources))
     ((public, last_us),) = readings.load(view, [request], READINGS_MAX)
-    loaded += (it for it in public if any(a <= it[0] < b for a, b, _ in lost.get(it[1], ())))
+    loaded += (
+        reading
+        for reading in public
+        if any(a <= reading[0] < b for a, b, _ in lost.get(reading[1], ()))
+    )
     # No such reading holds beyond that time, even if another comes in the very next moment.
     ends = ((column, b, why) for column, own in lost.items() for _, b, why in own)
     loaded += ((b - 1, column, Unreadable(State.UNKNOWN, why), 0) for column, b, why in ends)
     end_us = min(end_us, last_us)
-    return sorted((it for it in loaded if it[0] < end_us), key=itemgetter(0)), end_us
+    return sorted((reading for reading in loaded if reading[0] < end_us), key=itemgetter(0)), end_us
 
 
 def _layers(view: View, inputs: Inputs, period: tuple[int, int]) -> list[Scanned]:
-    return [scan(view, inputs, *period, as_recorded=it) for it in (False, True)]
+    return [scan(view, inputs, *period, as_recorded=as_recorded) for as_recorded in (False, True)]
 
 
 def _widened(
@@ -231,7 +245,11 @@ def _alarms(scope: Scope) -> Iterator[_Alarm]:
 
 
 def _span(view: View, alarm: RaisedAlarm, rule: str) -> tuple[int, int]:
-    spells = [it for it in (alarm.episode, alarm.correction and alarm.correction.before) if it]
+    spells = [
+        episode
+        for episode in (alarm.episode, alarm.correction and alarm.correction.before)
+        if episode
+    ]
     if not spells:  # only the ledger's event is known yet
         duration_us = condition_of(view, *split_version_name(rule)).duration_us
         return alarm.time_us - duration_us - DAY_US, alarm.time_us + 7 * DAY_US
@@ -251,7 +269,7 @@ def _bound_version(scope: Scope) -> str:
         if scope.request.alarm in condition_of(view, rule, term.version).names
     )
     height = height_at(view, scope.to_us)
-    _, rule, version = ([it for it in terms if it[0] <= height] or terms)[-1]
+    _, rule, version = ([term for term in terms if term[0] <= height] or terms)[-1]
     return version_name(rule, version)
 
 
@@ -289,26 +307,30 @@ def _own_legs(inputs: Inputs, from_us: int, to_us: int) -> Iterator[tuple[int, i
         source.bound for source in inputs.sources if source.bound and source.bound.hidden
     ):
         own = sorted(
-            (bound.bindings[it].from_us, bound.bindings[it].to_us) for it in bound.readable
+            (bound.bindings[index].from_us, bound.bindings[index].to_us) for index in bound.readable
         )
         for start_us, end_us in own[-_LEGS_MAX:]:
             if end_us >= CALENDAR_END_US:
-                yield from [(max(start_us, from_us), to_us)] * (start_us < to_us)
+                if start_us < to_us:
+                    yield max(start_us, from_us), to_us
                 continue
             # Beyond its end, so that an episode ends with the leg.
             last_us = min(end_us + 1, to_us)
-            starts_us = (max(it, from_us) for it in (start_us, max(start_us, end_us - DAY_US)))
-            yield from ((it, last_us) for it in starts_us if it < last_us)
+            starts_us = (
+                max(time_us, from_us) for time_us in (start_us, max(start_us, end_us - DAY_US))
+            )
+            yield from ((first_us, last_us) for first_us in starts_us if first_us < last_us)
 
 
-def _may_count(inputs: Inputs, it: Episode, times_us: list[int]) -> bool:
+def _may_count(inputs: Inputs, episode: Episode, times_us: list[int]) -> bool:
     """As for a verifier, that includes any episode that may go on in the readings of others."""
-    if it.lasted or it.end_us is None or inputs.condition.in_total:
+    if episode.lasted or episode.end_us is None or inputs.condition.in_total:
         return True
-    previous_us = times_us[at - 1] if (at := bisect_left(times_us, it.start_us)) else -1
-    lost = (each for source in inputs.sources for each in source.lost)
+    previous_us = times_us[at - 1] if (at := bisect_left(times_us, episode.start_us)) else -1
+    lost = (stretch for source in inputs.sources for stretch in source.lost)
     return any(
-        it.end_us in (start, end - 1) or previous_us < end <= it.start_us for start, end, _ in lost
+        episode.end_us in (start, end - 1) or previous_us < end <= episode.start_us
+        for start, end, _ in lost
     )
 
 
@@ -320,9 +342,9 @@ def _no_excursion(scope: Scope, inputs: Inputs, alarms: list[_Alarm]) -> LedgerE
     if any(source.bound for source in inputs.sources):
         detail += ", as far as you may read the private ones and this mirror has them yet"
     if alarms:
-        time_us = max(it.time_us for it in alarms)
+        time_us = max(alarm.time_us for alarm in alarms)
         day_us = time_us - time_us % DAY_US
-        start, end = (Timestamp(it).isoformat()[:10] for it in (day_us, day_us + DAY_US))
+        start, end = (Timestamp(time_us).isoformat()[:10] for time_us in (day_us, day_us + DAY_US))
         detail += (
             f", though one was raised for {moment(time_us)}. The ledger judges readings when they"
             " are recorded, so a limit may have changed since they were taken, or they came out of"

@@ -1,4 +1,4 @@
-"""A case's claim while it grows. All enters through `Draft`, which checks rights and size."""
+"""`Draft` collects the proofs of a case, and checks rights and size for each addition."""
 
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -29,7 +29,7 @@ from twinledger.core.twins.private.bindings import private_leaf_key, private_twi
 from twinledger.mirror.cases.scope import LARGER
 
 _MISSES_MAX: Final = 5
-"""A queue stops after so many items that do not fit: each try costs a proof."""
+"""A queue stops after this many items that do not fit: each try costs a proof."""
 _BULKY_BYTES: Final = 2_000
 """An item of more that cannot fit is passed over without a try, so that it shuts out no others."""
 
@@ -78,7 +78,7 @@ class Draft:
 
     def cost(self, piece: Piece) -> int:
         """Returns the bytes that a piece would add."""
-        return sum(size_of(each) for slot, each in piece.items() if slot not in self._records)
+        return sum(size_of(record) for slot, record in piece.items() if slot not in self._records)
 
     def add(self, piece: Piece, bytes_max: int | None = None) -> bool:
         """Adds a piece if it fits into the room and into `bytes_max`."""
@@ -181,8 +181,8 @@ class Draft:
         return self.public_operation(height, index, signed, effect)
 
     def public_operation(self, height: int, index: int, signed: bytes, effect: bytes) -> Piece:
-        """Returns the same for a transaction that has only what everybody may read."""
-        outcome = self._trees(height).outcome(index, lambda _, each: each == effect)
+        """Returns the receipt of a transaction that has only what everybody may read."""
+        outcome = self._trees(height).outcome(index, lambda _, candidate: candidate == effect)
         receipt = ReceiptProof(outcome.receipt, outcome.receipt_path, outcome.sides, None)
         piece = self.header(height) | {Slot("receipt", height, index): receipt}
         if effect:
@@ -199,8 +199,8 @@ class Draft:
         """Returns the claim of everything that was added."""
         inside = defaultdict[tuple[Any, ...], list[Any]](list)
         for kind in ("leaf", "value", "effect"):
-            for slot, each in self.records(kind):
-                inside[slot[:3]].append(each)
+            for slot, record in self.records(kind):
+                inside[slot[:3]].append(record)
         twins = defaultdict[int, list[PartProof]](list)
         for (_, height, holder, _), part in self.records("twin"):
             twins[height].append(replace(part, leaves=tuple(inside["leaf", height, holder])))
@@ -210,14 +210,14 @@ class Draft:
             signed = self._records.get(Slot("transaction", height, index))
             receipts[height].append(replace(receipt, transaction=signed, effects=tuple(effects)))
         states = (
-            BlockState(each.block, tuple(twins[height]), tuple(inside["value", height, None]))
-            for (_, height, _, _), each in self.records("state")
+            BlockState(state.block, tuple(twins[height]), tuple(inside["value", height, None]))
+            for (_, height, _, _), state in self.records("state")
         )
         blocks = (
-            BlockReceipts(each.block, tuple(receipts[slot.height]))
-            for slot, each in self.records("block")
+            BlockReceipts(stored.block, tuple(receipts[slot.height]))
+            for slot, stored in self.records("block")
         )
-        private = (each for _, each in self.records("private"))
+        private = (entry for _, entry in self.records("private"))
         return CaseClaim(twin_id, tuple(states), tuple(blocks), tuple(private))
 
 
@@ -237,7 +237,7 @@ class Queue[Item]:
     """Items that wait for room, the most important first.
 
     Attributes:
-        items: Those that are listed.
+        items: The items that are listed.
         total: The number of items, with those that were too many to list.
         added: The items that are in the draft.
         refused: How many could not be added for each reason but size.
@@ -268,7 +268,7 @@ class Queue[Item]:
         return self.total - len(self.added) - sum(self.refused.values())
 
     def fill(self, draft: Draft, bytes_max: int) -> None:
-        """Adds items until they have used some bytes, or the draft is full."""
+        """Adds items until they have used `bytes_max`, or the draft is full."""
         floor = max(draft.room - bytes_max, 0)
         missed = list[Item]()
         tries_left = _MISSES_MAX

@@ -54,7 +54,7 @@ def update_piece(
     if piece is None:
         return HIDDEN
     if effect:
-        (raw,) = (each for slot, each in piece.items() if slot.kind == "effect")
+        (raw,) = (record for slot, record in piece.items() if slot.kind == "effect")
         operations = [EffectRecord.decode(raw).operation()]
     else:
         operations = [*operation_messages(signed_transactions.split(row.signed).body)]
@@ -62,7 +62,11 @@ def update_piece(
         for operation in operations:
             if reason := _why_unchosen(scope, operation, row.block_time_us):
                 return reason
-    if any(it >= scope.to_us for each in operations for _, it in _dates(each, row.block_time_us)):
+    if any(
+        time_us >= scope.to_us
+        for operation in operations
+        for _, time_us in _dates(operation, row.block_time_us)
+    ):
         return LATER
     return LATER_OWNER if scope.names_later_owner(row.authors, row.height) else piece
 
@@ -84,13 +88,13 @@ def _dates(operation: Operation, block_time_us: int) -> Iterator[tuple[str, int]
             yield f"{section}/{change.path}", time_us
     if kind in _WITH_SAMPLES:
         for batch in getattr(message, "batches", ()):
-            yield from ((SERIES_PREFIX + batch.series, each) for each in batch.times_us)
+            yield from ((SERIES_PREFIX + batch.series, time_us) for time_us in batch.times_us)
         for change in getattr(message, "changes", ()):
             yield SERIES_PREFIX + message.series, change.time_us
     elif kind not in ("create_twin", "update_twin"):
         yield kind, time_us
-    for each in operation.ask_approval.operations:
-        yield from _dates(each, block_time_us)
+    for inner in operation.ask_approval.operations:
+        yield from _dates(inner, block_time_us)
 
 
 def _why_unchosen(scope: Scope, operation: Operation, block_time_us: int) -> str:
@@ -108,14 +112,16 @@ def _why_unchosen(scope: Scope, operation: Operation, block_time_us: int) -> str
     if message.twin_id != scope.twin_id and not any(is_related):
         return OTHERS
     dates = _dates(operation, block_time_us)
-    is_chosen = all(key in (*scope.keys, "retire_twin") and scope.has(it) for key, it in dates)
+    is_chosen = all(
+        key in (*scope.keys, "retire_twin") and scope.has(time_us) for key, time_us in dates
+    )
     return "" if is_chosen else UNCHOSEN
 
 
 def update_queue(
     scope: Scope, draft: Draft, rows: Sequence[Row[Any]], accompanying: Accompanying, total: int = 0
 ) -> Queue[Row[Any]]:
-    """Returns the updates of the case's twin that have the `version` of some rows."""
+    """Returns the updates of the case's twin that have the `version` of `rows`."""
 
     def piece_of(row: Row[Any]) -> Piece | str:
         return update_piece(scope, draft, scope.twin_id, row.version, accompanying)
@@ -141,7 +147,7 @@ def alarms(scope: Scope, draft: Draft) -> Queue[Row[Any]]:
 
 
 def open_alarms(scope: Scope, draft: Draft) -> tuple[Queue[Row[Any]], int]:
-    """Returns some earlier alarms that were still open when the period began, and how many are not.
+    """Returns earlier alarms that were still open when the period began, and the number left out.
 
     Nobody may ever close alarms, and all of them would bury the period. So it takes the newest of
     each name, unless that name recurs in the period.
@@ -174,7 +180,7 @@ def clauses(scope: Scope, draft: Draft) -> Queue[str]:
             return OTHERS
         return draft.public_operation(row.height, row.transaction_index, row.signed, b"")
 
-    return Queue([it for (it,) in authors if is_rule_version(it)], piece_of)
+    return Queue([author for (author,) in authors if is_rule_version(author)], piece_of)
 
 
 def custody(scope: Scope, draft: Draft) -> Queue[int]:

@@ -50,10 +50,10 @@ from twinledger.mirror.reading.sql.old_samples import Need
 _RECORDINGS_MAX: Final = 6
 """Each costs a state, so of more only those at the excursion's ends get their authors."""
 _DOUBTED_MAX: Final = 30
-"""So many more updates are proven, to name or to rule out an inserted reading."""
+"""This many more updates are proven, to name or to rule out an inserted reading."""
 _SALES_MAX: Final = 40
 _UPDATES_MAX: Final = 30
-"""Of so many updates a file has the receipts, to prove that none is a further sale."""
+"""The most updates whose receipts a file holds to prove that none is a further sale."""
 _RECEIPT_BYTES_MAX: Final = 20_000
 
 
@@ -108,7 +108,7 @@ class _Building:
     def _main_series(self) -> str:
         """Returns the series that has the peak, or else another one that the clause reads."""
         own = [SERIES_PREFIX + series for series in self._clause.series]
-        own.sort(key=lambda it: it != self._dispute.inputs.condition.peak_path)
+        own.sort(key=lambda path: path != self._dispute.inputs.condition.peak_path)
         known = readable.readable_keys(self._view, [self._id])
         keys = [key for path in own for key in leaf_keys(path) if key in known]
         return [*keys, *own, SERIES_PREFIX][0].removeprefix(SERIES_PREFIX)
@@ -155,7 +155,9 @@ class _Building:
     def _receipt(self, update: Row[Any]) -> Piece:
         """Returns an update's receipt without its transaction; nothing if that is hidden."""
         piece = self._draft.operation(update.height, update.transaction_index, update.signed, b"")
-        return {slot: it for slot, it in (piece or {}).items() if slot.kind != "transaction"}
+        return {
+            slot: record for slot, record in (piece or {}).items() if slot.kind != "transaction"
+        }
 
     # The readings.
 
@@ -222,12 +224,14 @@ class _Building:
         query = select(row.time_us, row.version, row.position, row.number, row.json).where(
             row.time_us >= from_us, row.time_us < to_us, row.height <= newest, readable.counts(row)
         )
-        rows = sorted(self._view.rows(query), key=lambda it: (it[0] // HOUR_US, it[1], it[2]))
+        rows = sorted(
+            self._view.rows(query), key=lambda sample: (sample[0] // HOUR_US, sample[1], sample[2])
+        )
         is_short = len(rows) < sum(hour.samples for hour in self._hours.values())
         if is_short and self._view.history_from > 1:
             detail = "this mirror lacks older blocks, and with them readings of the period"
             raise LedgerError(Code.PRUNED, detail, next_step="Ask another member's mirror.")
-        return [(it.time_us, readable.value_in(it)) for it in rows]
+        return [(row.time_us, readable.value_in(row)) for row in rows]
 
     def _add_private(self, ask: AskNode | None) -> None:
         newest = self._scope.newest
@@ -259,9 +263,13 @@ class _Building:
                     self._draft.insist(self._draft.values(self._scope.newest, keys))
 
     def _add_recordings(self) -> None:
-        """Proves who recorded some readings, and when, without the readings that came along."""
+        """Proves who recorded selected readings, and when, without the readings that came along."""
         hours, start_us = self._hours, self._start_us
-        versions = {it for hour in hours.values() for it in (hour.first_version, hour.last_version)}
+        versions = {
+            version
+            for hour in hours.values()
+            for version in (hour.first_version, hour.last_version)
+        }
         first = hours.get(start_us - start_us % HOUR_US)
         if len(versions) > _RECORDINGS_MAX:
             episodes = self._layers[1].episodes or self._layers[0].episodes
@@ -284,20 +292,20 @@ class _Building:
         """Returns the versions by which a verifier compares the authors of an episode."""
         update = readable.updates(self._view, self._id).c
         hours = {us: (hour.first_version, hour.last_version) for us, hour in self._hours.items()}
-        hours = {us: it for us, it in hours.items() if self._hours[us].samples}
-        ends = {version for it in hours.values() for version in it}
+        hours = {us: versions for us, versions in hours.items() if self._hours[us].samples}
+        ends = {version for versions in hours.values() for version in versions}
         query = select(update.version, update.authors).where(update.version.in_(ends))
         authors = dict(self._view.rows(query))
         hours_us = sorted(hours)
         late_us = late_hours(hours, (us for us, _ in self._readings))
         urgent = list[set[int]]()
         others = list[set[int]]()
-        for episode in (each for layer in reversed(self._layers) for each in layer.episodes):
+        for episode in (episode for layer in reversed(self._layers) for episode in layer.episodes):
             first = bisect_left(hours_us, episode.start_us - episode.start_us % HOUR_US)
             if not (own_us := hours_us[first : bisect_right(hours_us, episode.counted_us)]):
                 continue
             pair = {hours[own_us[0]][0], hours[own_us[-1]][1]}
-            if own_us[-1] == hours_us[-1] or len({authors.get(each) for each in pair}) > 1:
+            if own_us[-1] == hours_us[-1] or len({authors.get(version) for version in pair}) > 1:
                 urgent.append(pair)
             if late := [hours[us] for us in own_us if us in late_us]:
                 others.append(pair.union(*(range(a, b + 1)[: _DOUBTED_MAX + 1] for a, b in late)))
@@ -382,7 +390,7 @@ class _Building:
         self._add_receipts(select(update.version).where(*own).order_by(update.version))
 
     def _add_receipts(self, versions: Select[*tuple[Any, ...]]) -> None:
-        """Adds those of some updates, unless they are too many."""
+        """Adds the receipts of the updates that `versions` selects, unless they are too many."""
         rows = self._view.rows(versions.limit(_UPDATES_MAX + 1))
         for row in rows if len(rows) <= _UPDATES_MAX else ():
             if (update := self._update(row.version)) and (piece := self._receipt(update)):
@@ -418,7 +426,7 @@ class _Building:
             if owner := self._view.scalar(query.order_by(owners.version.desc()).limit(1)):
                 keys = [rule_key(rule), acceptance_key(rule, owner), followed_key(self._id)]
                 self._wanted[height].present.extend(keys)
-        for era in (it for source in self._dispute.inputs.sources for it in source.eras[1:][-1:]):
+        for era in (era for source in self._dispute.inputs.sources for era in source.eras[1:][-1:]):
             self._add_state(era.height - 1)  # it shows that the model has changed
 
     def computed(self) -> Proof | None:
@@ -440,7 +448,9 @@ class _Building:
             raise
         figures = proof.proven.claim.facts["figures"]
         times_us = self._times_us()
-        ends_us = {it["end_us"] for it in (*figures["excursions"], *figures["shorter"])} - {None}
+        ends_us = {
+            excursion["end_us"] for excursion in (*figures["excursions"], *figures["shorter"])
+        } - {None}
         found_us = {
             episode.end_us
             for episode in self._layers[0].episodes

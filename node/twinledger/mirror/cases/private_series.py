@@ -44,8 +44,10 @@ def add_private_series(scope: Scope, draft: Draft, ask: AskNode | None, bytes_ma
 def _add(scope: Scope, draft: Draft, ask: AskNode | None, series: str, bytes_max: int) -> str:
     from_us, to_us = _hours(scope, series)
     attempts = [
-        series_attempt(scope.view, scope.twin_id, series, Period(from_us, to_us, it), scope.newest)
-        for it in ("hours", "totals")
+        series_attempt(
+            scope.view, scope.twin_id, series, Period(from_us, to_us, level), scope.newest
+        )
+        for level in ("hours", "totals")
     ]
     if ask is None:
         return "private, and only a node can prove it."

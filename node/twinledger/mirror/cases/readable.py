@@ -46,7 +46,7 @@ _WRITTEN: Final = func.coalesce(_CHANGES.copied_at_height, _CHANGES.height).labe
 
 
 def readable_keys(view: View, twin_ids: Collection[str]) -> list[str]:
-    """Returns the keys of all series and public properties that some twins have or had."""
+    """Returns the keys of all series and public properties that `twin_ids` have or had."""
     ids, series = schema.series_ids.c, schema.series.c
     is_property = _CHANGES.key.startswith("reported/") | _CHANGES.key.startswith("desired/")
     query = union(
@@ -56,7 +56,9 @@ def readable_keys(view: View, twin_ids: Collection[str]) -> list[str]:
     )
     reads = view.visibility.reads_leaf
     public = {key for twin_id, key in view.rows(query) if reads(twin_id, key.encode())}
-    return sorted(public | {key for each in twin_ids for key in private_series_keys(view, each)})
+    return sorted(
+        public | {key for twin_id in twin_ids for key in private_series_keys(view, twin_id)}
+    )
 
 
 def private_series_keys(view: View, twin_id: str) -> list[str]:
@@ -80,14 +82,14 @@ def earliest_us(view: View, twin_id: TwinId, series: str) -> list[int]:
         for binding in record.bindings
         if binding.is_read_by(view.visibility.reader)
     }
-    collections = [find_collection(view.state, each) for each in own]
+    collections = [find_collection(view.state, collection_id) for collection_id in own]
     starts_us = [
         collection.first_day * DAY_US
         for collection in collections
         if collection and collection.day_bits
     ]
     query = select(schema.series.c.earliest_us).filter_by(twin_id=twin_id, name=series)
-    return starts_us + [it for (it,) in view.rows(query)]
+    return starts_us + [time_us for (time_us,) in view.rows(query)]
 
 
 def private_paths(view: View, twin_id: TwinId) -> list[str]:
@@ -115,7 +117,7 @@ def changes(view: View) -> Subquery:
 
 
 def changes_of(view: View, twin_id: TwinId, key: str) -> Subquery:
-    """Returns the same for one key, at the cost of one decision instead of one for each row."""
+    """Returns the readable `changes` of one key. Rights are decided once, not for each row."""
     may = view.visibility
     is_readable = may.knows(twin_id) if key in _OF_RECORD else may.reads_leaf(twin_id, key.encode())
     query = select(schema.changes, _WRITTEN).where(_CHANGES.twin_id == twin_id, _CHANGES.key == key)
@@ -216,7 +218,7 @@ def has_samples_before(view: View, twin_id: TwinId, time_us: int) -> bool:
     """Returns whether any series of a twin begins before a time."""
     series = schema.series.c
     query = select(series.name).where(series.twin_id == twin_id, series.earliest_us < time_us)
-    return any(view.visibility.reads_series(twin_id, each) for (each,) in view.rows(query))
+    return any(view.visibility.reads_series(twin_id, key) for (key,) in view.rows(query))
 
 
 def has_totals(view: View, key: TotalsKey) -> bool:

@@ -66,7 +66,7 @@ class Related:
             escape_relationship(relationship) for relationship in scope.request.relationships
         ]:
             self._require_names(wanted, links)
-            prefixes = (f"{RELATIONSHIP_PREFIX}{each}/" for each in wanted)
+            prefixes = (f"{RELATIONSHIP_PREFIX}{relationship}/" for relationship in wanted)
             is_wanted = or_(*(func.substr(key, 1, len(prefix)) == prefix for prefix in prefixes))
             is_part = and_(is_wanted, or_(is_part, ~self._goes_on))
         rows, total = scope.from_both_ends(select(self._spells).where(is_part))
@@ -79,10 +79,12 @@ class Related:
     def _require_names(self, wanted: Sequence[str], links: Subquery) -> None:
         scope = self._scope
         known = {key.split("/")[1] for (key,) in scope.view.rows(select(links.c.key).distinct())}
-        for each in wanted:
-            if each not in known:
-                detail = f"{scope.twin_id} has no relationship {excerpt(each)} that you may read"
-                raise LedgerError(Code.BAD_REQUEST, detail + suggestion(each, known))
+        for relationship in wanted:
+            if relationship not in known:
+                detail = (
+                    f"{scope.twin_id} has no relationship {excerpt(relationship)} that you may read"
+                )
+                raise LedgerError(Code.BAD_REQUEST, detail + suggestion(relationship, known))
 
     def heights(self) -> list[int]:
         """Returns the heights at which the twins last got something dated before the end."""
@@ -133,7 +135,7 @@ class Related:
         return Queue(self.parts, piece_of)
 
     def fitting_queue(self, draft: Draft, parts: Sequence[Row[Any]]) -> Queue[tuple[str, int]]:
-        """Returns the period's fittings of some parts, and their removals before the last."""
+        """Returns the period's fittings of `parts`, and their removals before the last."""
         scope = self._scope
         last = {(row.source_id, row.key): row for row in parts}
         updates = list[tuple[str, int]]()
@@ -145,7 +147,7 @@ class Related:
                 updates.append((link.source_id, link.next_version))
         return Queue(
             [*dict.fromkeys(updates)],
-            lambda each: update_piece(scope, draft, *each, Accompanying.CHOSEN),
+            lambda update: update_piece(scope, draft, *update, Accompanying.CHOSEN),
         )
 
     def _linked(
@@ -212,13 +214,12 @@ class Related:
     def _ids(self, *conditions: Sql) -> set[str]:
         other_id = self._spells.c.other_id
         query = select(other_id).distinct().where(*conditions).order_by(other_id)
-        return {each for (each,) in self._scope.view.rows(query.limit(LISTED_MAX))}
+        return {twin_id for (twin_id,) in self._scope.view.rows(query.limit(LISTED_MAX))}
 
 
 def _some(twin_ids: set[str]) -> str:
-    return some([name(twin_id) for twin_id in sorted(twin_ids)]) + " or so" * (
-        len(twin_ids) == LISTED_MAX
-    )
+    listed = some([name(twin_id) for twin_id in sorted(twin_ids)])
+    return f"{listed} or so" if len(twin_ids) == LISTED_MAX else listed
 
 
 def _links(scope: Scope) -> tuple[Subquery, bool]:
@@ -240,7 +241,7 @@ def _links(scope: Scope) -> tuple[Subquery, bool]:
 
 
 def _spells(scope: Scope, link: Subquery) -> Subquery:
-    """Returns the rows of `Related` for some relationships."""
+    """Returns the rows of `Related` for the relationships in `link`."""
     changes = readable.changes(scope.view)
     later = readable.changes(scope.view).c
     change = changes.c
@@ -252,8 +253,8 @@ def _spells(scope: Scope, link: Subquery) -> Subquery:
         .limit(1)
     )
     version, height, time_us = (
-        following.with_only_columns(later[each]).scalar_subquery().label(f"next_{each}")
-        for each in ("version", "height", "time_us")
+        following.with_only_columns(later[column]).scalar_subquery().label(f"next_{column}")
+        for column in ("version", "height", "time_us")
     )
     written = change.written.label("height")
     return (

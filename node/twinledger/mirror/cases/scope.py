@@ -36,7 +36,7 @@ class Scope:
         request: The request.
         newest: The newest height that can be proven.
         keys: The chosen keys, of the twin or of its parts.
-        own_keys: Those of them that the twin has or had, and that the asker may read there.
+        own_keys: The chosen keys that the twin has or had, and that the asker may read there.
         private_series: The names of the twin's chosen private series, which are no `own_keys`.
         links: The source and the key of each relationship with a part or a work order.
         choices: As in `CaseNotes`.
@@ -143,7 +143,7 @@ def short_name(key: str) -> str:
 
 
 def named(keys: Iterable[str]) -> str:
-    """Returns the first names of some values for a sentence."""
+    """Returns the names of the first few `keys`, for use in a sentence."""
     return phrases.some([*map(phrases.name, dict.fromkeys(map(short_name, keys)))], VALUES_MAX)
 
 
@@ -165,9 +165,9 @@ def choose_values(scope: Scope, part_ids: Sequence[str]) -> None:
             scope.left_out.append(
                 f"{named(rest)}: a file has at most {VALUES_MAX} values. Name those that you need."
             )
-    once_public = [each for each in private if _matching(each, chosen)]
+    once_public = [key for key in private if _matching(key, chosen)]
     advice = "Only the proof of one property discloses a private value."
-    if rest := [each for each in private if each not in once_public]:
+    if rest := [key for key in private if key not in once_public]:
         scope.left_out.append(f"{named(rest)}: private. {advice}")
     if once_public:
         scope.left_out.append(
@@ -175,12 +175,12 @@ def choose_values(scope: Scope, part_ids: Sequence[str]) -> None:
         )
     series = readable.private_series_keys(scope.view, scope.twin_id)
     scope.keys = chosen
-    scope.own_keys = [it for it in chosen if it in own and it not in series]
-    scope.private_series = [short_name(each) for each in chosen if each in series]
+    scope.own_keys = [key for key in chosen if key in own and key not in series]
+    scope.private_series = [short_name(key) for key in chosen if key in series]
     of_parts = {
         key for part_id in part_ids for key in readable.private_series_keys(scope.view, part_id)
     }
-    if keys := [each for each in chosen if each in of_parts]:
+    if keys := [key for key in chosen if key in of_parts]:
         scope.left_out.append(f"{named(keys)} of some related twins: private.")
 
 

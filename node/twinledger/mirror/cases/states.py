@@ -126,8 +126,8 @@ class States:
         A value that a later state shows is not repeated: it would prove nothing more.
         """
         later = {
-            (slot.key, each.leaf.record)
-            for slot, each in self._draft.records("leaf")
+            (slot.key, record.leaf.record)
+            for slot, record in self._draft.records("leaf")
             if slot.holder == self._scope.twin_id and slot.height > height
         }
 
@@ -145,7 +145,7 @@ class States:
         draft = self._draft
         floor = self._draft.room - bytes_max
         piece = self.piece(self.end)
-        draft.insist({slot: each for slot, each in piece.items() if slot.kind != "leaf"})
+        draft.insist({slot: record for slot, record in piece.items() if slot.kind != "leaf"})
         for slot in sorted(piece, key=lambda slot: draft.cost({slot: piece[slot]})):
             if not draft.add({slot: piece[slot]}) and slot.kind == "leaf":
                 self._too_large.add(slot.key.decode())
@@ -160,7 +160,7 @@ class States:
             ends = (
                 course.ends[position] for course in self._courses.values() if course.ends[position:]
             )
-            for held in sorted(ends, key=lambda each: each.last):
+            for held in sorted(ends, key=lambda held: held.last):
                 if not held.is_shown(draft.state_heights):
                     self._add(held.last, floor, with_next_header=True)
 
@@ -169,9 +169,9 @@ class States:
         scope, draft = self._scope, self._draft
         update = readable.updates(scope.view, scope.twin_id).c
         versions = [
-            PeriodRecord.decode(each.value).first_version
-            for slot, each in draft.records("value")
-            if slot.key.startswith(TOTALS) and each.value
+            PeriodRecord.decode(record.value).first_version
+            for slot, record in draft.records("value")
+            if slot.key.startswith(TOTALS) and record.value
         ]
         query = select(update.height).where(update.version < min(versions, default=0))
         height = scope.view.scalar(query.order_by(update.version.desc()).limit(1))
@@ -219,7 +219,7 @@ class States:
         """Yields a sentence for each property whose values are not all shown."""
         scope = self._scope
         leaves = self._draft.records("leaf")
-        own = [each.leaf for slot, each in leaves if slot.holder == scope.twin_id]
+        own = [record.leaf for slot, record in leaves if slot.holder == scope.twin_id]
         for key, course in self._courses.items():
             total = course.count
             if key == OWNER:
@@ -227,7 +227,7 @@ class States:
                 if included < total:
                     yield f"The states of {total - included:,} of {total:,} owners. {LARGER}"
                 continue
-            included = len({each.record for each in own if each.key == key.encode()})
+            included = len({leaf.record for leaf in own if leaf.key == key.encode()})
             if included < total:
                 yield (
                     f"{total - included:,} of {plural(total, 'value')} of {named([key])}:"
@@ -260,7 +260,7 @@ class States:
         return f"there is no room. {LARGER}"
 
     def absences(self) -> Iterator[str]:
-        """Yields a sentence if some chosen properties had no value in the period."""
+        """Yields a sentence if any chosen property had no value in the period."""
         included = {slot.key.decode() for slot, _ in self._draft.records("leaf")}
         empty = [key for key, course in self._courses.items() if not course.count and key != OWNER]
         if keys := [key for key in empty if key not in included]:
@@ -310,11 +310,13 @@ def _course(scope: Scope, key: str, end: int) -> _Course:
     def held(changes: Sequence[Row[Any]]) -> list[Held]:
         """Takes the value with which each one's block ended: no state shows another."""
         spans = []
-        for each in changes:
-            later = select(change.written).where(is_proven, change.version > each.version)
-            later = later.where(each.height < change.written)
+        for change_row in changes:
+            later = select(change.written).where(is_proven, change.version > change_row.version)
+            later = later.where(change_row.height < change.written)
             following = view.scalar(later.order_by(change.version).limit(1))
-            spans.append(Held(each.height, end if following is None else min(end, following - 1)))
+            spans.append(
+                Held(change_row.height, end if following is None else min(end, following - 1))
+            )
         return [span for span in dict.fromkeys(spans) if span.first <= span.last]
 
     others = earliest()
@@ -342,4 +344,4 @@ def _course(scope: Scope, key: str, end: int) -> _Course:
 
 
 def _steps(first: int, last: int) -> list[int]:
-    return [first + (last - first) * each // 16 for each in _SIXTEENTHS]
+    return [first + (last - first) * sixteenth // 16 for sixteenth in _SIXTEENTHS]

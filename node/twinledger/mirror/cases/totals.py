@@ -25,7 +25,7 @@ from twinledger.mirror.reading.sql.old_samples import (
 )
 
 SPARSE_MAX: Final = 20
-"""A series with at most so many samples in the period is shown sample by sample."""
+"""A series with at most this many samples in the period is shown sample by sample."""
 
 _MONTH, _DAY, _HOUR = range(3)
 """The positions in `periods_at`."""
@@ -49,7 +49,9 @@ class SeriesTotals:
         self._piece: Piece = {}
         self._is_cut = False
         self._totals = readable.totals(scope.view, scope.twin_id, series).c
-        from_us, to_us = (max(0, min(each, _LAST_US)) for each in (scope.from_us, scope.to_us))
+        from_us, to_us = (
+            max(0, min(time_us, _LAST_US)) for time_us in (scope.from_us, scope.to_us)
+        )
         hours = _Range(from_us - from_us % HOUR_US, to_us + -to_us % HOUR_US)
         first_us, last_us = self._filled(hours)
         self._is_empty = first_us is None
@@ -67,7 +69,7 @@ class SeriesTotals:
         """Adds the fewest periods, the corrections, and the samples of a sparse series."""
         draft = self._draft
         floor = self._draft.room - bytes_max
-        ranges = (self._widened(each, _MONTH) for each in (self._asked, self._sampled))
+        ranges = (self._widened(span, _MONTH) for span in (self._asked, self._sampled))
         if not self._is_empty or self._is_in_calendar():
             self._choose([(span, _MONTH) for span in ranges], bytes_max * 3 // 4)
         self._corrections.fill(draft, draft.room - floor)
@@ -155,13 +157,15 @@ class SeriesTotals:
         self._draft.insist(self._piece)
 
     def _take(self, periods: Sequence[Period], bytes_max: int) -> int:
-        """Keeps the newest of some periods that fit, and returns their number."""
+        """Keeps the newest of `periods` that fit, and returns their number."""
         draft = self._draft
         piece = Piece()
         count = 0
         for period in reversed(periods):
             more = draft.values(self._scope.newest, [self._key(period).encode()])
-            bytes_max -= draft.cost({slot: it for slot, it in more.items() if slot not in piece})
+            bytes_max -= draft.cost(
+                {slot: record for slot, record in more.items() if slot not in piece}
+            )
             if bytes_max < 0:
                 break
             piece |= more
@@ -174,11 +178,11 @@ class SeriesTotals:
         time_us = own.from_us
         while time_us < own.to_us:
             period = next(
-                each
-                for position, each in enumerate(periods_at(time_us))
-                if each.from_us == time_us
-                and each.to_us <= own.to_us
-                and (position >= unit or not self._has_totals(each))
+                period
+                for position, period in enumerate(periods_at(time_us))
+                if period.from_us == time_us
+                and period.to_us <= own.to_us
+                and (position >= unit or not self._has_totals(period))
             )
             yield period
             time_us = period.to_us
@@ -223,12 +227,12 @@ class SeriesTotals:
         total = scope.view.scalar(select(func.count()).select_from(query.subquery()))
         rows = scope.view.rows(query.order_by(row.hour_us.desc(), row.revision).limit(LISTED_MAX))
 
-        def piece_of(each: Row[Any]) -> Piece | str | None:
-            if each.last_us >= scope.to_us:
+        def piece_of(row: Row[Any]) -> Piece | str | None:
+            if row.last_us >= scope.to_us:
                 return "it has a sample from after the period"
-            if not self._periods or each.hour_us < self._periods[0].from_us:
+            if not self._periods or row.hour_us < self._periods[0].from_us:
                 return None
-            key = correction_key(self._key(periods_at(each.hour_us)[_HOUR]), each.revision)
+            key = correction_key(self._key(periods_at(row.hour_us)[_HOUR]), row.revision)
             return self._draft.values(scope.newest, [key])
 
         return Queue(rows, piece_of, total)
@@ -303,6 +307,7 @@ class SeriesTotals:
         lengths_us = [period.to_us - period.from_us for period in filled]
         if max(lengths_us, default=0) > HOUR_US and self.is_chart:
             unit = "day" if max(lengths_us) == 24 * HOUR_US else "month"
-            share = "partly " * (min(lengths_us) <= (HOUR_US if unit == "day" else 24 * HOUR_US))
+            finer_us = HOUR_US if unit == "day" else 24 * HOUR_US
+            share = "partly " if min(lengths_us) <= finer_us else ""
             series = name(self._series)
             yield f"The totals of {series} are {share}by {unit}, for lack of room. {LARGER}"

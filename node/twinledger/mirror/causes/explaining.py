@@ -1,4 +1,4 @@
-"""Adds their causes and effects to rows of `firings`."""
+"""Adds causes and effects to the rows of `firings`."""
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
@@ -202,28 +202,28 @@ class _Transaction:
     def _matches(self, row: Row[Any], second: Edition2Clauses) -> dict[int, Match]:
         """Returns, by position, what a `when` read at each of its firings for a row's twin."""
         shared = ("height", "transaction_index", "twin_id", "rule")
-        query = select(schema.firings).filter_by(**{each: getattr(row, each) for each in shared})
+        query = select(schema.firings).filter_by(**{name: getattr(row, name) for name in shared})
         rows = self.view.rows(query.order_by(_FIRINGS.position))
-        own = [each for each in rows if not (each.related_id or self._notice(each))]
+        own = [row for row in rows if not (row.related_id or self._notice(row))]
         results = dict[int, Match]()
         seen = set[int]()
-        for each in own if second.reads_before or not second.is_timed else ():
-            scene = self._last_effects(each) if each.failed else None
+        for firing in own if second.reads_before or not second.is_timed else ():
+            scene = self._last_effects(firing) if firing.failed else None
             if scene is not None and len(scene.settled) not in seen:
                 seen.add(len(scene.settled))  # such a failure follows at once, and only once
                 is_lost = matching.became_true(scene)
                 if is_lost is None:
-                    return {each.position: Match(self._stated_us(each)) for each in own}
+                    return {row.position: Match(self._stated_us(row)) for row in own}
                 if is_lost:
-                    results[each.position] = Match(None, _at_end(scene), True)
-        own = [each for each in own if each.position not in results]
-        acts = [Recorded(each.failed, self._stated_us(each)) for each in own]
+                    results[firing.position] = Match(None, _at_end(scene), True)
+        own = [row for row in own if row.position not in results]
+        acts = [Recorded(row.failed, self._stated_us(row)) for row in own]
         started = [index for index, act in enumerate(acts) if not act.failed]
         if started and acts[started[-1]].time_us is None:  # the parts state the last firing's time
-            stated = (self._stated_us(each) for each in rows if each.related_id and each.effects)
+            stated = (self._stated_us(row) for row in rows if row.related_id and row.effects)
             acts[started[-1]] = Recorded(False, next(stated, None))
         of_turn = matching.of_when(self._scene(row), second, acts, may_owe=self._may_owe(row))
-        return results | dict(zip((each.position for each in own), of_turn, strict=True))
+        return results | dict(zip((row.position for row in own), of_turn, strict=True))
 
     def _may_owe(self, row: Row[Any]) -> bool:
         """Returns whether an earlier firing may have left out a command or a desired value."""

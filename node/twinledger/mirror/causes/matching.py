@@ -77,7 +77,7 @@ def of_when(
         denied = {
             path: _NOT_KNOWN for path in scene.paths if has_failed and path.startswith(RELATED)
         }
-        return [_agreed(*each, denied) for each in zip(acts, possible, strict=True)]
+        return [_agreed(*pair, denied) for pair in zip(acts, possible, strict=True)]
     return [Match(act.time_us) for act in acts]
 
 
@@ -88,7 +88,9 @@ class _Points:
         self._scene = scene
         self._second = second
         self._has_failed = has_failed
-        self._late, self._fresh = (scene.samples(second, are_late=it) for it in (True, False))
+        self._late, self._fresh = (
+            scene.samples(second, are_late=are_late) for are_late in (True, False)
+        )
         self._past = scene.past()
         self._is_corrected = scene.is_corrected
         self._rest = scene.end(is_resting=True)
@@ -98,7 +100,7 @@ class _Points:
         self._may_be_denied = has_failed and bool(second.relationships)
 
     def all(self, *, may_owe: bool) -> list[_Point]:
-        """Returns them; none if the condition is not known at some moment."""
+        """Returns all points, or none if the condition is unknown at any moment."""
         every = (self._past, self._rest, *self._late, *self._fresh)
         if any(moment and moment.state == State.UNKNOWN for moment in every):
             return []
@@ -148,8 +150,8 @@ class _Points:
         now_us = self._scene.now_us
         if past and past.is_true:
             yield _Point(0, now_us, past)
-            for each in self._second.silent:
-                old, new = (moment.values.get(each, _NOT_KNOWN)[1] for moment in (past, rest))
+            for path in self._second.silent:
+                old, new = (moment.values.get(path, _NOT_KNOWN)[1] for moment in (past, rest))
                 if new is UNKNOWN or (new is MISSING and old is not MISSING):
                     yield _Point(0, now_us, rest)
             # Under protocol 3, a sample that is too old ends no silence.
@@ -178,7 +180,7 @@ class _Points:
         if self._ends and old and old.is_true and self._change_us is not None:
             yield _Point(last_us + 1, self._change_us, self._past or self._ends[0])
             last_us = max(last_us, self._change_us)
-        if all(it and it.is_true for it in (self._past, *self._fresh, *self._ends)):
+        if all(moment and moment.is_true for moment in (self._past, *self._fresh, *self._ends)):
             yield _Point(last_us + 1, self._scene.now_us, self._rest)  # block time did the rest
 
     def _failures(self) -> Iterator[_Point]:
@@ -195,10 +197,10 @@ class _Points:
             )
         ends = [end._replace(time_us=self._scene.now_us) for end in self._ends]
         failed = [
-            [it for it in each if it.state == State.FAILED][:1]
-            for each in (late, self._fresh + ends)
+            [moment for moment in moments if moment.state == State.FAILED][:1]
+            for moments in (late, self._fresh + ends)
         ]
-        denied = [*late, *self._fresh, *ends] * self._may_be_denied
+        denied = [*late, *self._fresh, *ends] if self._may_be_denied else []
         for moment in (
             *doubted[: 1 if self._is_corrected else None],
             *failed[0],
@@ -211,7 +213,7 @@ class _Points:
 def _matches(
     acts: Sequence[Recorded], points: Sequence[_Point], budget: Budget
 ) -> Iterator[tuple[int, _Point]]:
-    """Yields each act's index with the points that it has in some match of all, in order."""
+    """Yields each act's index with the points that it has in any match of all acts, in order."""
 
     def fits(act: Recorded, position: int) -> bool:
         point = points[position]
@@ -227,7 +229,7 @@ def _matches(
     for index, act in enumerate(acts) if -1 not in firsts else ():
         positions = range(firsts[index], lasts[index] + 1)
         budget.charge(len(positions))
-        yield from ((index, points[each]) for each in positions if fits(act, each))
+        yield from ((index, points[position]) for position in positions if fits(act, position))
 
 
 def _agreed(act: Recorded, possible: Sequence[_Point], denied: Values) -> Match:

@@ -1,4 +1,4 @@
-"""When and why rules fired.
+"""Queries for when and why rules fired.
 
 A firing says something about the values that its rule read, so it is only for those who may read
 all of them.

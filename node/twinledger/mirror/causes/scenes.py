@@ -63,7 +63,7 @@ class Scene:
 
     Attributes:
         updates: The transaction's updates of all twins that came before the rule read them.
-        settled: Those of its updates that already belong to the past.
+        settled: The transaction's updates that already belong to the past.
     """
 
     def __init__(
@@ -134,7 +134,9 @@ class Scene:
 
     def change_us(self) -> int | None:
         """Returns the time of the cause as the ledger finds it; None if no input was written."""
-        old, new = (partial(self._value, self._twin_id, is_past=each) for each in (True, False))
+        old, new = (
+            partial(self._value, self._twin_id, is_past=is_past) for is_past in (True, False)
+        )
         paths = own_paths(self.rule.expression.paths)[:SOURCES_MAX]
         self.budget.charge(_SOURCE_WORK * len(paths))
         recorded = self._arrivals()  # a late sample writes its series too
@@ -144,7 +146,7 @@ class Scene:
             if key in recorded or new(key).version != old(key).version
         }
         times_us = times_of_change(
-            paths, lambda it: old(it).value, lambda it: new(it).value, written, self.now_us
+            paths, lambda path: old(path).value, lambda path: new(path).value, written, self.now_us
         )
         return time_of_cause(times_us, self.now_us) if times_us else None
 
@@ -166,7 +168,10 @@ class Scene:
 
         self.budget.charge(_MOMENT_WORK + 4 * len(self.paths))
         paths = self.paths[:INPUTS_EXPLAINED]
-        values = {it: (peek(it if it.startswith(RELATED) else HAD + it), peek(it)) for it in paths}
+        values = {
+            path: (peek(path if path.startswith(RELATED) else HAD + path), peek(path))
+            for path in paths
+        }
         return Moment(time_us, self._state(read) if self._both()[0] else State.UNKNOWN, values)
 
     def _state(self, read: Read) -> str:
@@ -217,7 +222,7 @@ class Scene:
             raise LookupError(inputs.doubt)
         holders = keys_holding(path_in_twin(path) for path in paths)
         targets = {self._twin_id}
-        for source in sorted(inputs.sources, key=lambda it: " " in it.column):
+        for source in sorted(inputs.sources, key=lambda source: " " in source.column):
             if source.twin_id not in targets:
                 continue
             before, after = self._pair(source, is_holder=source.key in holders)
@@ -232,7 +237,9 @@ class Scene:
         self.budget.charge(_SOURCE_WORK)
         if is_holder and not self._view.visibility.reads(TwinId(source.twin_id), source.key):
             return [_NOT_KNOWN] * 2  # a hidden map may hold the path
-        both = [self._value(source.twin_id, source.key, is_past=it) for it in (True, False)]
+        both = [
+            self._value(source.twin_id, source.key, is_past=is_past) for is_past in (True, False)
+        ]
         if not is_holder:  # of a relationship or a part, it only matters that it exists
             both = [
                 PastValue(True) if value.value is UNKNOWN and value.version else value
@@ -257,8 +264,10 @@ class Scene:
             for detail in _samples_of(update) if update.twin_id == self._twin_id else ():
                 batches[detail.name].append(detail)
         return {
-            key: Arrivals(each, *(self._latest_us(key, is_past=it) for it in (True, False)))
-            for key, each in batches.items()
+            key: Arrivals(
+                arrived, *(self._latest_us(key, is_past=is_past) for is_past in (True, False))
+            )
+            for key, arrived in batches.items()
             if key in keys and self._view.visibility.reads(TwinId(self._twin_id), key)
         }
 
@@ -286,7 +295,7 @@ def _samples_of(update: pb.TwinUpdate) -> list[Detail]:
             for batch in operation.batches
         ]
     kept = [change for change in operation.changes if not change.withdrawn]
-    times_us = [each.time_us for each in kept]
-    values = [each.new for each in kept]
+    times_us = [change.time_us for change in kept]
+    values = [sample.new for sample in kept]
     key = SERIES_PREFIX + operation.hour.series
     return [Detail(0, EventKind.SAMPLES_CORRECTED, twin_id, key, times_us, values)]

@@ -1,4 +1,4 @@
-"""Keeps `alarms` closed as `alarm_closings` demands, and counted in `alarm_counts`.
+"""Applies `alarm_closings` to the table `alarms`, and keeps `alarm_counts` up to date.
 
 An alarm is closed by the first closing of its twin and name that covers its version. A closing
 covers no later version than its own twin's, so new alarms can be stored before their closings.
@@ -53,7 +53,7 @@ def store_alarms(
     counts = Counter[Values]()
     newest = dict[Values, Values]()
     for row in alarms:
-        group = tuple(row[_POSITIONS[each.name]] for each in _GROUP)
+        group = tuple(row[_POSITIONS[column.name]] for column in _GROUP)
         counts[group] += 1
         newest[group] = (row[_POSITIONS["version"]], row[_POSITIONS["height"]])
     groups = [(*group, count, *newest[group]) for group, count in counts.items()]
@@ -71,7 +71,7 @@ def _close(connection: Connection, twin_id: str, version: int, name: str, throug
     groups = select(schema.alarm_counts).filter_by(twin_id=twin_id, name=name, closed=False)
     for group in connection.execute(groups).all():
         key = {"twin_id": twin_id, "name": name, "closed": False, "rule": group.rule}
-        is_covered = [*(_ALARMS[each] == key[each] for each in key), *bounds]
+        is_covered = [*(_ALARMS[name] == key[name] for name in key), *bounds]
         newest = select(_ALARMS.version, _ALARMS.height).where(*is_covered)
         newest = newest.order_by(_ALARMS.height.desc(), _ALARMS.version.desc())
         last = connection.execute(newest.limit(1)).first()

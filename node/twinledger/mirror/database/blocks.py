@@ -1,4 +1,4 @@
-"""A block as the database takes it."""
+"""The records in which a certified block is handed to the database."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass

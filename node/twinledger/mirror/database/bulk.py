@@ -69,7 +69,7 @@ def delete(connection: Connection, table: Table, keys: Sequence[Values]) -> None
     """Removes the rows whose keys begin with any of these, which have one length."""
     if keys:
         leading = list(table.primary_key)[: len(keys[0])]
-        condition = " AND ".join(f'"{each.name}" = ?' for each in leading) or "TRUE"
+        condition = " AND ".join(f'"{column.name}" = ?' for column in leading) or "TRUE"
         _execute_many(connection, f"DELETE FROM {table.name} WHERE {condition}", keys)
 
 
@@ -80,11 +80,11 @@ def rows_by_key(connection: Connection, table: Table, keys: Sequence[Values]) ->
     query = f"SELECT {_names(table.columns)} FROM {table.name} WHERE ({_names(key)}) ="
     if is_sqlite(connection):
         return _rows_from_sqlite(connection, table, keys)
-    arrays = ", ".join(f"%s::{_POSTGRESQL_TYPES[type(each.type).__name__]}[]" for each in key)
-    wanted = ", ".join(f'k."{each.name}"' for each in key)
+    arrays = ", ".join(f"%s::{_POSTGRESQL_TYPES[type(column.type).__name__]}[]" for column in key)
+    wanted = ", ".join(f'k."{column.name}"' for column in key)
     # The limit keeps the planner from joining the keys with the whole table.
     lookups = f"unnest({arrays}) k({_names(key)}), LATERAL ({query} ({wanted}) LIMIT 1) r"
-    columns = [[each[index] for each in keys] for index in range(len(key))]
+    columns = [[key_values[index] for key_values in keys] for index in range(len(key))]
     return list(driver.execute(f"SELECT r.* FROM {lookups}", columns))
 
 
@@ -92,7 +92,7 @@ def _rows_from_sqlite(connection: Connection, table: Table, keys: Sequence[Value
     key = list(table.primary_key)
     rows = list[Values]()
     columns = ", ".join(f'r."{column.name}"' for column in table.columns)
-    equal = " AND ".join(f'r."{each.name}" = k.column{at}' for at, each in enumerate(key, 1))
+    equal = " AND ".join(f'r."{column.name}" = k.column{at}' for at, column in enumerate(key, 1))
     for first in range(0, len(keys), _ROWS_IN_A_STATEMENT):
         part = keys[first : first + _ROWS_IN_A_STATEMENT]
         values = ",".join([f"({','.join('?' * len(key))})"] * len(part))

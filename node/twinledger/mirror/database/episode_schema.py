@@ -18,7 +18,9 @@ def _columns(kind: Any, names: str, *, key: bool = False, null: bool = False) ->
 
 
 def _table(name: str, *groups: list[Any]) -> Table:
-    return Table(name, metadata, *(it for group in groups for it in group), sqlite_with_rowid=False)
+    return Table(
+        name, metadata, *(item for group in groups for item in group), sqlite_with_rowid=False
+    )
 
 
 def _stretch_key() -> list[Column[Any]]:

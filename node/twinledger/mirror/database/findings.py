@@ -118,8 +118,8 @@ class Findings:
 def _key_text(key: Values) -> str:
     return " ".join(
         [
-            each.decode(errors="backslashreplace") if type(each) is bytes else str(each)
-            for each in key
+            part.decode(errors="backslashreplace") if type(part) is bytes else str(part)
+            for part in key
         ]
     )
 

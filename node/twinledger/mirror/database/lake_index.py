@@ -1,4 +1,4 @@
-"""Which files the Iceberg tables have. One transaction changes this index and their catalogue."""
+"""The index of the Iceberg tables' files. One transaction changes it and their catalogue."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -107,7 +107,7 @@ def read_state(connection: Connection) -> LakeState | None:
 
 
 def read_files(connection: Connection, *conditions: Any) -> list[LakeFile]:
-    """Returns the files that meet some conditions on `FILES`, by day and in the order of runs."""
+    """Returns the files that meet `conditions` on `FILES`, by day and in the order of runs."""
     query = select(schema.lake_files).where(*conditions)
     rows = connection.execute(query.order_by(FILES.day, FILES.run, FILES.position))
     return list(map(LakeFile._make, rows))
@@ -129,7 +129,7 @@ def store_commit(connection: Connection, commit: Commit) -> None:
     connection.execute(change.values(commit.after._asdict()))
     bulk.delete(connection, schema.lake_files, [file[:3] for file in commit.removed])
     bulk.upsert(connection, schema.lake_files, [tuple(file) for file in commit.stored])
-    rows = [(CATALOG, NAMESPACE, *each, None, "TABLE") for each in commit.metadata.items()]
+    rows = [(CATALOG, NAMESPACE, *entry, None, "TABLE") for entry in commit.metadata.items()]
     bulk.upsert(connection, schema.iceberg_tables, rows)
 
 

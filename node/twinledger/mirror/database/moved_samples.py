@@ -28,7 +28,7 @@ from twinledger.mirror.database.views import RECENT_SAMPLES, VIEWS, replace_view
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
 
 STEP_SAMPLES = 20_000
-"""About so many samples move or return in one SQL transaction."""
+"""About this many samples move or return in one SQL transaction."""
 UNEXAMINED: Final = -1
 """The `height` of a day that may have more samples to move."""
 
@@ -103,7 +103,7 @@ def move_out(connection: Connection, move: Move) -> bool:
 
 
 def return_step(connection: Connection, from_us: int) -> bool:
-    """Brings back some samples of the last day that ends after a time; False if there is none."""
+    """Brings back a batch of samples of the last day that ends after a time; False if none."""
     end_us = boundary_us(connection)
     if end_us is None or end_us <= from_us:
         return False
@@ -166,12 +166,12 @@ def name_of(connection: Connection, series_id: int) -> Values:
 
 
 def recorded_rows(connection: Connection, stretches: Sequence[Stretch]) -> list[list[SampleRow]]:
-    """Returns the samples that the stored transactions have inside each of some stretches."""
+    """Returns the samples that the stored transactions have inside each of `stretches`."""
     result: list[list[SampleRow]] = [[] for _ in stretches]
     by_hour = defaultdict[tuple[str, str, int], list[tuple[Stretch, list[SampleRow]]]](list)
     spans = set[tuple[str, int, int]]()
     transactions = set[tuple[int, int]]()
-    ids = {each.series_id for each in stretches}
+    ids = {stretch.series_id for stretch in stretches}
     names = {identifier: name_of(connection, identifier) for identifier in ids}
     for stretch, rows in zip(stretches, result, strict=True):
         twin_id, series = names[stretch.series_id]
@@ -200,7 +200,7 @@ def recorded_rows(connection: Connection, stretches: Sequence[Stretch]) -> list[
 def _recordings(
     connection: Connection, height: int, index: int, twin_ids: set[str]
 ) -> list[tuple[int, Any]]:
-    """Returns the versions and the operations by which a transaction gave some twins samples."""
+    """Returns the versions and the operations by which a transaction gave `twin_ids` samples."""
     signed, receipt = bulk.first_row(connection, _TRANSACTION, (height, index)) or (b"", b"")
     try:
         body = TransactionBody.FromString(SignedTransaction.FromString(signed).body)
@@ -260,7 +260,7 @@ def _bring_back(connection: Connection, stretches: Sequence[Stretch]) -> int:
             raise LedgerError(Code.DATABASE_DAMAGED, detail)
         by_day[stretch.day_us] += stretch.samples
     bulk.insert(connection, schema.sample_rows, sorted(chain.from_iterable(recorded)))
-    bulk.delete(connection, schema.moved_stretches, [each[:2] for each in stretches])
+    bulk.delete(connection, schema.moved_stretches, [stretch[:2] for stretch in stretches])
     for day_us, count in by_day.items():
         day = update(schema.moved_days).filter_by(from_us=day_us)
         connection.execute(day.values(samples=_DAYS.samples - count, height=UNEXAMINED))

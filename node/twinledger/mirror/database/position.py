@@ -32,7 +32,7 @@ class Position:
         history_from: The height from which no block's body is missing.
         changes_complete: Whether the last row of each key in `changes` is its newest value.
         checkpoint: The last signed note that was stored with blocks; None after a cut.
-        proof: Likewise, the bundle that certifies them.
+        proof: The bundle that certifies the last stored blocks; None after a cut.
     """
 
     height: int | None

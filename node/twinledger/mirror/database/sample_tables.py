@@ -106,7 +106,7 @@ def expected_rows(connection: Connection) -> Iterator[tuple[list[Values], list[V
 def _corrected(
     connection: Connection, source: FromClause, after_height: int | None
 ) -> Iterator[tuple[list[Values], list[Values]]]:
-    """Yields the changed and the replaced rows of some times of one series after another."""
+    """Yields the changed and the replaced rows in batches of times, one series after another."""
     change = schema.corrections.c
     newer = true() if after_height is None else change.height > after_height
     # Materialized, or PostgreSQL might read all corrections to get a block's few in order.

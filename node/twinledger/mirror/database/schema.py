@@ -755,5 +755,5 @@ NULL_BEFORE: Final = {
 
 
 def is_in_version(table: Table, version: int) -> bool:
-    """Returns whether a database of some version has a table."""
+    """Returns whether a database of schema `version` has a table."""
     return ADDED_IN.get(table, 0) <= version

@@ -30,9 +30,9 @@ def apply_writes(connection: Connection, writes: Writes, changed_twins: Collecti
     stored: defaultdict[Table, list[Values]] = defaultdict(list)
     removed: defaultdict[Table, list[Values]] = defaultdict(list)
     in_order = sorted(writes.items())  # neighbours in the order of keys share pages
-    stored[schema.records] = [each for each in in_order if each[1] is not None]
+    stored[schema.records] = [write for write in in_order if write[1] is not None]
     removed[schema.records] = [(key,) for key, raw in in_order if raw is None]
-    for prefix, of_kind in groupby(in_order, lambda each: prefix_of(each[0])):
+    for prefix, of_kind in groupby(in_order, lambda write: prefix_of(write[0])):
         named = [(key[len(prefix) :].decode(), raw) for key, raw in of_kind]
         for projection in PROJECTIONS.get(prefix, ()):
             _project(projection, named, stored[projection.table], removed[projection.table])

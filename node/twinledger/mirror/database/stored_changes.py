@@ -1,4 +1,4 @@
-"""The stored rows of `changes`: as the past of new ones, and beside the state tables.
+"""Reads the stored rows of `changes`, to derive new rows and to compare with the state tables.
 
 The last row of each key must equal the state. Where no stored operation explains the state, because
 bodies were pruned, `complete_changes` copies rows from it. Such a row has the twin's version at the
@@ -121,12 +121,14 @@ def _with_last_change(
 ) -> tuple[FromClause, FromClause]:
     """Returns the last change of a key, and its outer join to the source."""
     last = changes.alias("last")
-    each = changes.alias("any_change")
-    newest = select(func.max(each.c.version)).where(each.c.twin_id == twin_id, each.c.key == key)
+    any_change = changes.alias("any_change")
+    newest = select(func.max(any_change.c.version)).where(
+        any_change.c.twin_id == twin_id, any_change.c.key == key
+    )
     condition = and_(
         last.c.twin_id == twin_id,
         last.c.key == key,
-        last.c.version == newest.correlate_except(each).scalar_subquery(),
+        last.c.version == newest.correlate_except(any_change).scalar_subquery(),
     )
     return last, source.outerjoin(last, condition)
 

@@ -1,4 +1,4 @@
-"""Which samples have left `sample_rows` for the lake, and the rule for those that may.
+"""Records which samples have left `sample_rows` for the lake, and decides which may leave.
 
 Samples leave in stretches. A stretch is consecutive samples of one series, hour and kind, which
 were recorded in the order of their times and were never corrected. Its first and last sample stay.
@@ -55,7 +55,7 @@ class Stretch(NamedTuple):
 
     @classmethod
     def of(cls, rows: Sequence[SampleRow]) -> Self:
-        """Returns the stretch of some rows, which include both ends."""
+        """Returns the stretch that `rows` cover. They include both of its ends."""
         first = rows[0]
         last = rows[-1]
         return cls(

@@ -1,4 +1,4 @@
-"""Values and their origins in the columns of a table, and back.
+"""Converts values and their origins to the columns of a table, and back.
 
 `json` is exact: the project's JSON dialect. `number` and `text` are for filters, sorting and
 charts. They round an int beyond 2^53, drop the sign of -0.0, and replace U+0000, which PostgreSQL

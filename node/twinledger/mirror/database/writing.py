@@ -256,7 +256,7 @@ class Writer:
             return moved_samples.move_out(connection, move)
 
     def return_samples(self, from_us: int = 0) -> bool:
-        """Brings back some moved samples from a time on; returns False once there are none."""
+        """Brings back a batch of moved samples from a time on; False once there are none."""
         with self._transaction() as connection:
             return moved_samples.return_step(connection, from_us)
 
@@ -274,7 +274,7 @@ class Writer:
             return read_position(connection)
 
     def forget_state(self, unsound_heights: Iterable[range] = ()) -> Position:
-        """Marks the state as one that must be replaced, and removes the versions of some heights.
+        """Marks the state as one to be replaced, and removes the versions of unsound heights.
 
         History stays. The caller makes sure that those heights can be replayed from it.
         """

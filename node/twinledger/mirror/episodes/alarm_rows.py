@@ -1,4 +1,4 @@
-"""An alarm as people see it, and whether it is open."""
+"""The stored row of an alarm, and the decision whether the alarm is open."""
 # ruff: noqa: S608 - only constants become part of a statement
 
 import hashlib
@@ -21,7 +21,7 @@ from twinledger.mirror.reading.view import View
 
 _NEWS: Final = attrgetter("state", "verdict", "holds", "corrected_height", "confirmed")
 MAIN_FIGURES: Final = attrgetter("start_us", "end_us", "held_us", "peak")
-"""Those of an alarm or an episode whose change is reported."""
+"""The figures of an alarm or an episode whose change is reported."""
 
 
 class Kind(StrEnum):
@@ -35,7 +35,7 @@ class Kind(StrEnum):
     FAILURE = "failure"
     """The rule could not be evaluated, or could not act."""
     RECALL = "recall"
-    """An action on each related twin has skipped some."""
+    """An action on each related twin has skipped at least one twin."""
     UNSENT = "unsent"
     """The condition holds, but its readings are too old for the rule's command."""
 
@@ -202,12 +202,12 @@ class AlarmTable:
         )
 
     def save(self, alarms: Iterable[Alarm], stored: Iterable[Alarm]) -> None:
-        """Decides which of some alarms are open, and writes those that differ from their rows."""
-        earlier = {it.alarm_id: it for it in stored}
+        """Decides which of `alarms` are open, and writes those that differ from their rows."""
+        earlier = {alarm.alarm_id: alarm for alarm in stored}
         rows = []
-        for each in alarms:
-            alarm = self._settled(each)
-            old = earlier.get(each.alarm_id)
+        for new_alarm in alarms:
+            alarm = self._settled(new_alarm)
+            old = earlier.get(new_alarm.alarm_id)
             if alarm.state != AlarmState.PENDING and (old is None or _news(old) != _news(alarm)):
                 self.sequence = max(self.sequence + 1, self.now_us)  # it outlasts lost tables
                 alarm = alarm._replace(sequence=self.sequence)

@@ -116,7 +116,7 @@ def _has_its_episodes(view: View, layer: Layer) -> bool:
         until_us = last[0].start_us if last else from_us
         stored = layer.episodes(compared_us, until_us) if compared_us < until_us else []
         expected = episodes_of(inputs.condition, whole)
-        if [it[_FIGURES] for it in stored] != [it[_FIGURES] for it in expected]:
+        if [episode[_FIGURES] for episode in stored] != [episode[_FIGURES] for episode in expected]:
             return False
         compared_us = until_us
     return True

@@ -37,16 +37,19 @@ def corrected_periods(table: AlarmTable, track: Track) -> list[tuple[int, int]]:
 
 
 def is_claimed(
-    table: AlarmTable, track: Track, it: Episode, corrected: Callable[[], list[tuple[int, int]]]
+    table: AlarmTable,
+    track: Track,
+    current: Episode,
+    corrected: Callable[[], list[tuple[int, int]]],
 ) -> bool | None:
     """Returns whether a term of a track's version claims an episode; None in doubt.
 
     `corrected` gives the `corrected_periods`, which many episodes share.
     """
     past = Past(table, track)
-    span = (0, END_US) if past.condition.in_total else it.span
+    span = (0, END_US) if past.condition.in_total else current.span
     with past.reading():
-        if _has_claim(past, it):
+        if _has_claim(past, current):
             return True
         if not any(from_us <= span[1] and span[0] <= to_us for from_us, to_us in corrected()):
             return False
@@ -54,26 +57,26 @@ def is_claimed(
             return claim
         recorded = past.stored(*span, as_recorded=True)  # beyond the limits, these stand in
         return (
-            _is_worse(it, recorded)
+            _is_worse(current, recorded)
             or any(_has_claim(past, episode) for episode in recorded)
             or None
         )
     return None
 
 
-def _has_claim(past: Past, it: Episode) -> bool:
+def _has_claim(past: Past, episode: Episode) -> bool:
     """Tests the first two cases. A total counts a twin's whole life, and a silence no readings."""
     condition, second = past.condition, past.condition.rule.second
     for term in past.track.terms:
         end_us = END_US if term.stop == END_US else block_time_us(past.view, term.stop)
-        to_us = min(it.to_us, end_us)
-        if to_us - it.start_us < max(condition.duration_us * (not condition.in_total), 1):
+        to_us = min(episode.to_us, end_us)
+        if to_us - episode.start_us < max(condition.duration_us * (not condition.in_total), 1):
             continue
         due_us = block_time_us(past.view, term.start) + condition.duration_us
         if condition.in_total or (second and second.is_timed and to_us >= due_us):
-            if condition.silent or past.has_reading(it, range(term.stop)):
+            if condition.silent or past.has_reading(episode, range(term.stop)):
                 return True
-        elif not condition.silent and past.has_reading(it, term):
+        elif not condition.silent and past.has_reading(episode, term):
             return True
     return False
 
@@ -112,9 +115,10 @@ def _search(past: Past, span: tuple[int, int]) -> bool | None:
     return None
 
 
-def _is_worse(it: Episode, earlier: list[Episode]) -> bool:
+def _is_worse(current: Episode, earlier: list[Episode]) -> bool:
     """Returns whether none of the earlier episodes was as long and as bad."""
     return not any(
-        episode.to_us - episode.start_us >= it.to_us - it.start_us and episode.score >= it.score
-        for episode in within(earlier, *it.span)
+        episode.to_us - episode.start_us >= current.to_us - current.start_us
+        and episode.score >= current.score
+        for episode in within(earlier, *current.span)
     )

@@ -43,16 +43,23 @@ class Condition:
         self.reads_before = bool(second and second.reads_before)
         self.has_clock = bool(self.silent) or self.reads_now
         self.is_plain = not (self.has_clock or self.reads_before)
-        self.paths = sorted({it.removeprefix(BEFORE) for it in (*node.paths, *self.silent)})
+        self.paths = sorted({path.removeprefix(BEFORE) for path in (*node.paths, *self.silent)})
         self.is_simple = self.is_plain and len(self.paths) == 1 and second is not None
         self.has_samples = not self.silent and any(map(is_sampled, self.paths))
         self.names = sorted(
             {action.name for action in rule.actions if action.kind is ActionKind.RAISE}
         )
         comparisons = [] if self.silent else [*_comparisons(node, 1)]
-        compared = [path for it, _ in comparisons for side in it.arguments for path in side.paths]
-        paths = [] if self.silent else [it for it in compared if it in self.paths] + self.paths
-        self.peak_path = min(paths, key=lambda it: not is_sampled(it), default="")
+        compared = [
+            path
+            for comparison, _ in comparisons
+            for side in comparison.arguments
+            for path in side.paths
+        ]
+        paths = (
+            [] if self.silent else [path for path in compared if path in self.paths] + self.paths
+        )
+        self.peak_path = min(paths, key=lambda path: not is_sampled(path), default="")
         self._limits = [
             comparison for comparison in comparisons if self.peak_path in comparison[0].paths
         ]

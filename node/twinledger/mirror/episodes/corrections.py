@@ -32,7 +32,7 @@ def periods(view: View, inputs: Inputs, from_us: int, to_us: int) -> list[Lookup
 
 
 def of_track(view: View, track: Track, from_us: int, to_us: int) -> list[Lookup]:
-    """Returns the same for a renewal, and notes in the track if the lake is down."""
+    """Returns the `periods` of a track for a renewal, and notes in it if the lake is down."""
     wanted, is_whole = _periods(view, track.inputs, from_us, to_us)
     track.lacks_samples |= not is_whole
     return wanted
@@ -54,7 +54,7 @@ def with_previous(view: View, inputs: Inputs, from_us: int, to_us: int) -> list[
 
 
 def newest(view: View, wanted: list[Lookup], count: int) -> list[Correction]:
-    """Returns the last corrections in some periods, the newest first."""
+    """Returns the last corrections in the `wanted` periods, the newest first."""
     every = _listed(view, wanted, f"ORDER BY 1 DESC, 2 LIMIT {count}")
     return sorted(every, key=lambda correction: -correction.height)[:count]
 
@@ -67,7 +67,9 @@ def end_after(view: View, inputs: Inputs, from_us: int, to_us: int, count: int) 
     if to_us - from_us <= HOUR_US:
         return to_us
     wanted = [Lookup(series, from_us + HOUR_US, to_us, False) for series in inputs.series]
-    starts = sorted(it.from_us for it in _listed(view, wanted, f"ORDER BY 2 LIMIT {count + 1}"))
+    starts = sorted(
+        correction.from_us for correction in _listed(view, wanted, f"ORDER BY 2 LIMIT {count + 1}")
+    )
     return starts[count] if len(starts) > count else to_us
 
 

@@ -37,7 +37,7 @@ def with_figures(
     before = _as_read(track, removal.episode) if removal else _recorded(matching, span, current)
     both = [episode for episode in (current, before) if episode]
     figures: dict[str, Any] = {figure: getattr(current, figure, None) for figure in _FIGURES}
-    figures |= {it: getattr(current, it, 0) for it in RETURNING}
+    figures |= {name: getattr(current, name, 0) for name in RETURNING}
     alarm = alarm._replace(
         from_us=span[0],
         to_us=span[1],
@@ -59,8 +59,8 @@ def with_figures(
     alarm = alarm._replace(peak_height=max(episode.peak_height for episode in both))
     if removal and track.inputs.condition.in_total:  # further spells count once they reach it
         alarm = alarm._replace(last_height=0, peak_height=removal.episode.peak_height)
-    elif removal and (it := removal.episode).moment_us > alarm.moment_us:
-        alarm = alarm._replace(moment_us=it.moment_us, last_height=it.last_height)
+    elif removal and (removed := removal.episode).moment_us > alarm.moment_us:
+        alarm = alarm._replace(moment_us=removed.moment_us, last_height=removed.last_height)
     return corrected(alarm, height, before if height else None)
 
 
@@ -198,13 +198,13 @@ def _is_same(one: Episode | None, other: Episode | None) -> bool:
     return bool((one and MAIN_FIGURES(one)) == (other and MAIN_FIGURES(other)))
 
 
-def _as_read(track: Track, it: Episode | None) -> Episode | None:
+def _as_read(track: Track, episode: Episode | None) -> Episode | None:
     """Counts an episode that is cut off only up to its last reading, like one without an end."""
-    if not (it and track.inputs.condition.has_samples):
-        return it
-    if it.reason != CUT and it.end_us != track.inputs.end_us:
-        return it
-    return it.up_to_last_reading()
+    if not (episode and track.inputs.condition.has_samples):
+        return episode
+    if episode.reason != CUT and episode.end_us != track.inputs.end_us:
+        return episode
+    return episode.up_to_last_reading()
 
 
 def _holds(layer: Layer, episode: Episode | None) -> bool | None:

@@ -49,7 +49,7 @@ def new_events(table: AlarmTable, track: Track, count: int) -> list[Firing]:
 
 
 def of_rows(table: AlarmTable, rows: Iterable[Alarm]) -> list[Firing]:
-    """Returns the firings that some alarms have had so far."""
+    """Returns the firings that the alarms in `rows` have had so far."""
     query = f"""SELECT {_EVENT}, alarm_id FROM episode_firings JOIN alarms a
         USING (twin_id, version) WHERE alarm_id = ?"""
     ids = (row.alarm_id for row in rows if row.firings)
@@ -70,6 +70,12 @@ def span_of(track: Track, firing: Firing) -> tuple[int, int]:
 
 def fired(alarm: Alarm, firings: Sequence[Firing]) -> Alarm:
     """Returns an alarm with the block and the time of its newest firing."""
-    it = max(firings)
-    alarm = alarm._replace(firings=len(firings), time_us=it.time_us, known_us=0, wake_us=None)
-    return alarm._replace(version=it.version, height=it.height, block_time_us=it.block_time_us)
+    last_firing = max(firings)
+    alarm = alarm._replace(
+        firings=len(firings), time_us=last_firing.time_us, known_us=0, wake_us=None
+    )
+    return alarm._replace(
+        version=last_firing.version,
+        height=last_firing.height,
+        block_time_us=last_firing.block_time_us,
+    )

@@ -1,4 +1,4 @@
-"""Keeps one store's episodes and alarms up with the readings, a bounded step at a time.
+"""Keeps one store's episodes and alarms up to date with the readings, in bounded steps.
 
 A step's transaction holds all its results, with the backlog and the height. After any failure the
 keeper forgets what it knew, and goes on from the tables.
@@ -41,7 +41,7 @@ STEP_S = 0.3
 """The time for each part of a step that can be left for the next."""
 _TRACKS_AT_ONCE: Final = 200
 _TURNS: Final = 3
-"""Of so many turns, one is for all tracks alike."""
+"""One turn in this many is shared equally among all tracks."""
 _ALARMS_AT_ONCE: Final = 2_000
 
 Write = Callable[[Callable[[Connection], None]], None]
@@ -87,7 +87,7 @@ class Keeper:
         """When to repeat the renewals that have needed a lake that was down."""
 
     def step(self, view: View, clock_us: int, heard_us: int = 0) -> bool:
-        """Does some work, and returns whether there is more.
+        """Does a bounded amount of work, and returns whether there is more.
 
         Args:
             view: The mirror's own view of the newest height.
@@ -167,7 +167,7 @@ class Keeper:
             head = read_head(store)
             checked = read_checked(store) if self._is_private else head
             roster = Roster(store, is_private=self._is_private)
-        is_cut = not all(it.is_on_chain(view.connection) for it in (head, checked))
+        is_cut = not all(position.is_on_chain(view.connection) for position in (head, checked))
         roster.note_bindings(view, 0 if is_cut else head.height)
         if is_cut or view.history_from > head.height + 1:
             roster.start_over(view, is_cut=is_cut)
@@ -196,7 +196,7 @@ class Keeper:
             if time.monotonic() > until_s:
                 break
         if roster.writes:
-            self._timed = {it for it in self._timed if it in roster}
+            self._timed = {track for track in self._timed if track in roster}
 
     def _goal(self, view: View, roster: Roster) -> int:
         return min(view.height, view.lake.height) if roster.needs_lake else view.height
@@ -216,14 +216,16 @@ class Keeper:
                 roster.outdate_all(track, now_us)  # the lake was made anew
         if not self._is_private:
             step.failures = troubles.failures_in(view, old.height)
-            owners = (roster.tracks.get(it, {}) for it in arrived.raised)
-            self._raised.update(it for own in owners for it in own.values())
+            owners = (roster.tracks.get(twin_id, {}) for twin_id in arrived.raised)
+            self._raised.update(track for own in owners for track in own.values())
         step.closed = arrived.closed
-        due: dict[Track, list[Any]] = {it: [] for it in self._timed if it.wake_us <= now_us}
+        due: dict[Track, list[Any]] = {
+            track: [] for track in self._timed if track.wake_us <= now_us
+        }
         until_s = time.monotonic() + 3 * STEP_S
         for track, every in (due | arrived.readings).items():
             last = track.next_term_height
-            new = [it for it in every if it[3] <= last] if last else every
+            new = [reading for reading in every if reading[3] <= last] if last else every
             if track.is_sealed or (every and not new):
                 continue
             if time.monotonic() < until_s and not self._is_full(track):
@@ -232,13 +234,13 @@ class Keeper:
                 scans.put_off(roster, track, new)
 
     def _work_off(self, step: _Step, roster: Roster) -> None:
-        """Gives some tracks a turn: first those whose newest readings wait."""
+        """Gives a batch of tracks a turn: first those whose newest readings wait."""
         now_us = step.head.time_us
         for track in filter(self._is_full, roster.busy):
             track.retry_us = now_us + MINUTE_US
-        ready = [it for it in roster.begun(step.head.height) if it.retry_us <= now_us]
+        ready = [track for track in roster.begun(step.head.height) if track.retry_us <= now_us]
         self._turns += 1
-        first = [it for it in ready if not it.scanners] if self._turns % _TURNS else []
+        first = [track for track in ready if not track.scanners] if self._turns % _TURNS else []
         if not (tracks := (first or ready)[:_TRACKS_AT_ONCE]):
             return
         try:
@@ -307,20 +309,24 @@ class Keeper:
 
     def _renew(self, table: AlarmTable, step: _Step, roster: Roster) -> list[Track]:
         """Stores a step's pieces, renews their alarms, and returns the tracks of those."""
-        due = {it for it, time_us in self._unrenewed.items() if time_us <= table.now_us}
-        every = defaultdict[Track, list[scans.Scan]](list, {it: [] for it in self._raised | due})
+        due = {track for track, time_us in self._unrenewed.items() if time_us <= table.now_us}
+        every = defaultdict[Track, list[scans.Scan]](
+            list, {track: [] for track in self._raised | due}
+        )
         for scan in step.scanned:
             every[scan.track].append(scan)
         raised = self._raised
         self._raised = set()
         spent_s = 0.0
         for track, own in every.items():
-            periods = [_splice(table.store, it) for it in own]
+            periods = [_splice(table.store, scan) for scan in own]
             if track not in roster:
                 continue
             if track.is_corrected and spent_s > 3 * STEP_S:  # its renewal may have to read samples
-                for it in own:
-                    track.postpone(Stale(it.as_recorded, "", it.from_us, it.to_us))
+                for own_scan in own:
+                    track.postpone(
+                        Stale(own_scan.as_recorded, "", own_scan.from_us, own_scan.to_us)
+                    )
                     roster.touch(track)
                 self._raised |= raised & {track}
                 track.has_events = True
@@ -336,9 +342,9 @@ class Keeper:
                 self._raised.add(track)
             if track.judged_version != judged_version or track in due:
                 roster.changed.add(track)
-            for period in () if all(it.is_plain for it in own) else periods:
+            for period in () if all(scan.is_plain for scan in own) else periods:
                 troubles.note_stretches(table, track, *period)
-        return [it for it in every if it in roster]
+        return [track for track in every if track in roster]
 
     def _settle(
         self, table: AlarmTable, roster: Roster, closed: set[str], scanned: list[Track]
@@ -349,10 +355,12 @@ class Keeper:
         for twin_id in closed:
             renewals.apply_closings(table, twin_id, own := roster.tracks.get(twin_id, {}))
             scanned += own.values()
-        for track in (it for it in scanned if it.unrenewed):
+        for track in (track for track in scanned if track.unrenewed):
             self._unrenewed.setdefault(track, table.now_us + MINUTE_US)
             roster.changed.add(track)
-        self._unrenewed = {it: due_us for it, due_us in self._unrenewed.items() if it in roster}
+        self._unrenewed = {
+            track: due_us for track, due_us in self._unrenewed.items() if track in roster
+        }
         rows = table.select(f"wake_us <= ? ORDER BY wake_us LIMIT {_ALARMS_AT_ONCE}", table.now_us)
         table.save(rows, rows)
         ((wake_us,),) = bulk.all_rows(table.store, "SELECT min(wake_us) FROM episode_alarms")

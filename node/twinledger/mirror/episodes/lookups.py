@@ -1,4 +1,4 @@
-"""The questions about a track's totals, blocks and properties on which its alarms depend."""
+"""Looks up the totals, blocks and properties on which a track's alarms depend."""
 # ruff: noqa: S608 - only constants become part of a statement
 
 from collections.abc import Sequence
@@ -21,7 +21,7 @@ _HELD: Final = f"FROM episodes WHERE {OF_LAYER} AND state = '{State.HELD}'"
 
 
 def summed(episodes: Sequence[Episode]) -> Episode | None:
-    """Returns the figures of some episodes in order, as those of one."""
+    """Returns the combined figures of `episodes`, which are in order, as one episode."""
     if len(episodes) <= 1:
         return episodes[0] if episodes else None
     worst = max(episodes, key=lambda episode: (episode.peak is not None, episode.score))
@@ -43,7 +43,7 @@ def total(layer: Layer) -> list[Episode]:
     orders = ("start_us", "peak IS NULL, score DESC, start_us", "start_us DESC")
     queries = (f"SELECT * {_HELD} ORDER BY {order} LIMIT 1" for order in orders)
     ends = summed(
-        [episode_of(row) for it in queries for row in all_rows(layer.store, it, *layer.key)]
+        [episode_of(row) for query in queries for row in all_rows(layer.store, query, *layer.key)]
     )
     if ends is None:
         return []
@@ -74,14 +74,14 @@ def height_at(view: View, time_us: int) -> int:
     return int(rows[0][0]) if rows else 0
 
 
-def with_heights(view: View, track: Track, it: Episode) -> Episode:
+def with_heights(view: View, track: Track, episode: Episode) -> Episode:
     """Gives an episode that the clock has begun the block of the readings that hold in it."""
     condition = track.inputs.condition
-    if it.height or condition.silent or not condition.reads_now:
-        return it
-    wanted = [Lookup(source, 0, it.start_us, False) for source in track.inputs.sources]
-    height = max((each[3] for own in nearest(view, wanted, -1) for each in own), default=0)
-    return it._replace(height=height, first_height=height, last_height=height)
+    if episode.height or condition.silent or not condition.reads_now:
+        return episode
+    wanted = [Lookup(source, 0, episode.start_us, False) for source in track.inputs.sources]
+    height = max((reading[3] for own in nearest(view, wanted, -1) for reading in own), default=0)
+    return episode._replace(height=height, first_height=height, last_height=height)
 
 
 def is_refutable(view: View, track: Track, from_us: int, height: int) -> bool:

@@ -18,7 +18,7 @@ from twinledger.core.twins.private.collections import find_collection, first_kep
 from twinledger.core.twins.private.keys import ALL_HOURS
 from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.mirror.episodes.stores import Head
-from twinledger.mirror.reading.sql.bindings import Bound
+from twinledger.mirror.reading.sql.bindings import ReadableSeries
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
 
@@ -45,12 +45,12 @@ class Overhang(NamedTuple):
         return self.is_after(head.height, head.time_us - HOUR_US)
 
 
-def lost_periods(view: View, series: Bound) -> Iterator[tuple[int, int, str]]:
+def lost_periods(view: View, series: ReadableSeries) -> Iterator[tuple[int, int, str]]:
     """Yields the periods of a private series that a view's reader cannot have, with the reason."""
     return (period for _, period in _losses(view, series))
 
 
-def possibly_used(view: View, series: Bound | None) -> list[tuple[int, int, str]]:
+def possibly_used(view: View, series: ReadableSeries | None) -> list[tuple[int, int, str]]:
     """Returns those of a series' lost periods whose samples the mirror may have used.
 
     A carrier's mirror never had the other legs, so a total over two of its own tells nothing.
@@ -59,7 +59,9 @@ def possibly_used(view: View, series: Bound | None) -> list[tuple[int, int, str]
     return [period for binding, period in losses if _may_have_used(view, binding)]
 
 
-def _losses(view: View, series: Bound) -> Iterator[tuple[SeriesBinding, tuple[int, int, str]]]:
+def _losses(
+    view: View, series: ReadableSeries
+) -> Iterator[tuple[SeriesBinding, tuple[int, int, str]]]:
     for position, binding in enumerate(series.bindings):
         if position not in series.readable:
             for from_us, to_us in _hidden_parts(series, binding):
@@ -68,7 +70,7 @@ def _losses(view: View, series: Bound) -> Iterator[tuple[SeriesBinding, tuple[in
             yield binding, (binding.from_us, to_us, EXPIRED)
 
 
-def reopened_periods(series: Bound) -> tuple[Period, ...]:
+def reopened_periods(series: ReadableSeries) -> tuple[Period, ...]:
     """Returns the erased periods in which the reader has a later binding's samples, by time.
 
     The ledger does not say whether those are all that were erased there.
@@ -78,7 +80,7 @@ def reopened_periods(series: Bound) -> tuple[Period, ...]:
     return tuple(Period(gap.from_us, gap.to_us) for gap in gaps)
 
 
-def _reopened_parts(series: Bound, binding: SeriesBinding) -> list[Period]:
+def _reopened_parts(series: ReadableSeries, binding: SeriesBinding) -> list[Period]:
     """Returns the parts of an erased binding's period that later, readable bindings have."""
     if not binding.erased:
         return []
@@ -88,7 +90,7 @@ def _reopened_parts(series: Bound, binding: SeriesBinding) -> list[Period]:
     return sorted(filter(None, map(period.within, later)))
 
 
-def _hidden_parts(series: Bound, binding: SeriesBinding) -> Iterator[Period]:
+def _hidden_parts(series: ReadableSeries, binding: SeriesBinding) -> Iterator[Period]:
     """Yields the period of an unreadable binding, without the parts that are reopened."""
     from_us = binding.from_us
     for reopened in _reopened_parts(series, binding):
@@ -99,11 +101,11 @@ def _hidden_parts(series: Bound, binding: SeriesBinding) -> Iterator[Period]:
         yield Period(from_us, binding.to_us)
 
 
-def _may_have_used(view: View, it: SeriesBinding) -> bool:
-    return view.lake_access is None or is_holder(it.readers, view.lake_access.member)
+def _may_have_used(view: View, binding: SeriesBinding) -> bool:
+    return view.lake_access is None or is_holder(binding.readers, view.lake_access.member)
 
 
-def holes(view: View, series: Bound | None, head: Head) -> list[tuple[int, int]]:
+def holes(view: View, series: ReadableSeries | None, head: Head) -> list[tuple[int, int]]:
     """Returns the periods that the mirror had wholly lost when a store last looked for losses.
 
     A total around one of them was made without it.
@@ -115,7 +117,7 @@ def holes(view: View, series: Bound | None, head: Head) -> list[tuple[int, int]]
     ]
 
 
-def lost_overhangs(view: View, series: Bound) -> Iterator[Overhang]:
+def lost_overhangs(view: View, series: ReadableSeries) -> Iterator[Overhang]:
     """Yields the overhangs whose samples the mirror may have used, and may keep no longer.
 
     That of a binding whose period is reopened includes this period.
@@ -126,21 +128,21 @@ def lost_overhangs(view: View, series: Bound) -> Iterator[Overhang]:
             yield overhang._replace(from_us=binding.from_us) if is_reopened else overhang
 
 
-def _lost_overhang(view: View, it: SeriesBinding) -> Overhang | None:
+def _lost_overhang(view: View, binding: SeriesBinding) -> Overhang | None:
     member = view.lake_access.member if view.lake_access else ""
-    if not (it.ended and member):
+    if not (binding.ended and member):
         return None
-    if height := it.lost_by(member):
-        return Overhang(it.to_us, overhang_end_us(it), _why_hidden(it), height)
-    if it.is_held_by(member) and (
-        to_us := _end_of_expired_us(view, it, it.to_us, overhang_end_us(it))
+    if height := binding.lost_by(member):
+        return Overhang(binding.to_us, overhang_end_us(binding), _why_hidden(binding), height)
+    if binding.is_held_by(member) and (
+        to_us := _end_of_expired_us(view, binding, binding.to_us, overhang_end_us(binding))
     ):
-        expired_us = ((to_us - 1) // DAY_US + it.keep_days + 1) * DAY_US
-        return Overhang(it.to_us, to_us, EXPIRED, expired_us=expired_us)
+        expired_us = ((to_us - 1) // DAY_US + binding.keep_days + 1) * DAY_US
+        return Overhang(binding.to_us, to_us, EXPIRED, expired_us=expired_us)
     return None
 
 
-def hidden_overhangs(view: View, series: Bound) -> Iterator[tuple[int, int, str]]:
+def hidden_overhangs(view: View, series: ReadableSeries) -> Iterator[tuple[int, int, str]]:
     """Yields those in which the mirror may hold samples that are not for the view's reader.
 
     Their ends follow from the ledger, so they tell no sample's time.
@@ -157,35 +159,35 @@ def hidden_overhangs(view: View, series: Bound) -> Iterator[tuple[int, int, str]
             yield binding.to_us, end_us, _why_hidden(binding)
 
 
-def _is_surely_empty(view: View, it: SeriesBinding, slot: int) -> bool:
+def _is_surely_empty(view: View, binding: SeriesBinding, slot: int) -> bool:
     """Episodes outlast a lake that is repaired or made anew, so it must lack nothing there."""
     lake = view.lake
-    period = (it.to_us, overhang_end_us(it))
-    if lake.height < it.ended:
+    period = (binding.to_us, overhang_end_us(binding))
+    if lake.height < binding.ended:
         return False
-    for day, omission in lake.omissions(it.collection, [slot], *period):
+    for day, omission in lake.omissions(binding.collection, [slot], *period):
         if omission_gap(omission, day, ALL_HOURS).kind is GapKind.MISSING:
             return False
     samples = lake.samples([slot], *period, as_recorded=True)
     return not lake.rows(f"SELECT 1 FROM {samples} LIMIT 1")  # noqa: S608 - numbers, quoted paths
 
 
-def overhang_end_us(it: SeriesBinding) -> int:
+def overhang_end_us(binding: SeriesBinding) -> int:
     """Returns the end of the time in which a binding can have samples."""
-    return it.reach_us + SAMPLE_LEAD_US_MAX + 1
+    return binding.reach_us + SAMPLE_LEAD_US_MAX + 1
 
 
-def _why_hidden(it: SeriesBinding) -> str:
-    return ERASED if it.erased else "the readings are private"
+def _why_hidden(binding: SeriesBinding) -> str:
+    return ERASED if binding.erased else "the readings are private"
 
 
-def _end_of_expired_us(view: View, it: SeriesBinding, from_us: int, to_us: int) -> int:
+def _end_of_expired_us(view: View, binding: SeriesBinding, from_us: int, to_us: int) -> int:
     """Returns up to when a binding's samples of a period have expired; 0 if none can have."""
-    if not it.keep_days:
+    if not binding.keep_days:
         return 0
-    kept_from_us = first_kept_day(it.keep_days, view.visibility.time_us) * DAY_US
+    kept_from_us = first_kept_day(binding.keep_days, view.visibility.time_us) * DAY_US
     to_us = min(to_us, kept_from_us)
-    name = it.collection
+    name = binding.collection
     record = view.once(("collection", name), partial(find_collection, view.state, name))
     has_any = record and record.day_bits and max(from_us, record.first_day * DAY_US) < to_us
     return to_us if has_any else 0

@@ -90,29 +90,33 @@ class Matching:
         rows = self.table.select(condition, *self.key, from_us, to_us)
         return [row for row in rows if not self.track.leaves_alone(row)]
 
-    def is_alarm(self, it: Episode) -> bool:
+    def is_alarm(self, episode: Episode) -> bool:
         """Returns whether an episode is an alarm, also without a firing."""
-        claim = claims.is_claimed(self.table, self.track, it, self._corrected)
+        claim = claims.is_claimed(self.table, self.track, episode, self._corrected)
         # A listed alarm stays in doubt, and if it is older than the terms that the mirror knows.
-        return claim or self._was_listed(it, END_US if claim is None else self.track.first_height)
+        return claim or self._was_listed(
+            episode, END_US if claim is None else self.track.first_height
+        )
 
-    def _was_listed(self, it: Episode, before_height: int) -> bool:
+    def _was_listed(self, episode: Episode, before_height: int) -> bool:
         rows = (row for row in self.rows if row.height < before_height and row.is_founded)
-        return any(it.overlaps(row.from_us, row.to_us) for row in rows)
+        return any(episode.overlaps(row.from_us, row.to_us) for row in rows)
 
     def made_height(self, match: Match) -> int:
         """Returns the last correction that an alarm may owe its episode to, or 0."""
-        it = match.anchor
+        anchor = match.anchor
         # As recorded, the same stretch must be long enough.
-        for episode in (each for each in within(self.recorded, *it.span) if each.may_last):
+        for episode in (
+            episode for episode in within(self.recorded, *anchor.span) if episode.may_last
+        ):
             if (
-                min(it.to_us, episode.to_us) - max(it.start_us, episode.start_us)
+                min(anchor.to_us, episode.to_us) - max(anchor.start_us, episode.start_us)
                 >= self._condition.duration_us
             ):
                 return 0
         view = self.table.view
         view = replace(view, height=match.removal.height - 1) if match.removal else view
-        return corrections.last_height(view, self.track, it.start_us, it.to_us)
+        return corrections.last_height(view, self.track, anchor.start_us, anchor.to_us)
 
     def _load(self, from_us: int, to_us: int) -> tuple[int, int]:
         """Reads the episodes and rows of a period. Returns it, widened to hold them whole."""
@@ -128,7 +132,7 @@ class Matching:
                 both[1] = [
                     episode for episode in both[1] if not self._is_outlived(episode, from_us)
                 ]
-            spans = [(episode.start_us, episode.to_us) for each in both for episode in each]
+            spans = [(episode.start_us, episode.to_us) for episodes in both for episode in episodes]
             from_us, to_us = hull(
                 [period, *spans, *((row.from_us, row.to_us) for row in self.rows)]
             )
@@ -160,17 +164,19 @@ class Matching:
             self._search = self._removals((from_us, to_us))
         matches = list[Match]()
         for removal in reversed(self._search.removals):
-            it, first_height = removal.episode, self.track.first_height
-            if removal.height < first_height and not self._was_listed(it, first_height):
+            removed, first_height = removal.episode, self.track.first_height
+            if removal.height < first_height and not self._was_listed(removed, first_height):
                 continue
-            rest = self.current if self._condition.in_total else within(current, *it.span)
-            if (rest or self._condition.silent) and not self.is_alarm(it):
+            rest = self.current if self._condition.in_total else within(current, *removed.span)
+            if (rest or self._condition.silent) and not self.is_alarm(removed):
                 continue  # it must take no later episode, and no silence's firing
             current = [episode for episode in current if episode not in rest]  # what is left of it
-            if matches and matches[-1].anchor.overlaps(*it.span):  # that joins two
+            if matches and matches[-1].anchor.overlaps(*removed.span):  # that joins two
                 rest = [matches.pop().anchor]
-            start_us, end_us = hull([it.span, *(episode.span for episode in rest)])
-            anchor = it._replace(start_us=start_us, end_us=None if end_us == END_US else end_us)
+            start_us, end_us = hull([removed.span, *(episode.span for episode in rest)])
+            anchor = removed._replace(
+                start_us=start_us, end_us=None if end_us == END_US else end_us
+            )
             matches.append(Match(anchor, removal))
         return sorted([*matches, *map(Match, current)], key=lambda match: match.anchor.start_us)
 
@@ -208,26 +214,26 @@ class Matching:
         return spans
 
     def _match_of(self, firing: Firing, near: list[Match]) -> Match | None:
-        begun = [it for it in near if it.anchor.start_us <= firing.time_us]
+        begun = [match for match in near if match.anchor.start_us <= firing.time_us]
         ahead = [
-            it
-            for it in near[len(begun) :]
-            if it.anchor.first_height <= firing.height and self._leads(it.anchor)
+            match
+            for match in near[len(begun) :]
+            if match.anchor.first_height <= firing.height and self._leads(match.anchor)
         ]
         if not self._condition.duration_us:  # each episode of a fast clock has a firing of its own
-            fresh = (it for it in begun + ahead if it.anchor.first_height == firing.height)
-            if match := next((it for it in fresh if not it.firings), None):
+            fresh = (match for match in begun + ahead if match.anchor.first_height == firing.height)
+            if match := next((match for match in fresh if not match.firings), None):
                 return match
         return begun[-1] if begun else next(iter(ahead), None)
 
     def _is_due(self, match: Match, time_us: int) -> bool:
         """Returns False for an episode that goes on, but began too late for an alarm's time."""
-        it = match.anchor
-        if match.removal or it.lasted or not self._condition.has_samples:
+        anchor = match.anchor
+        if match.removal or anchor.lasted or not self._condition.has_samples:
             return True
-        reached_us = it.counted_us + self._condition.duration_us - it.held_us
-        return reached_us <= time_us or self._leads(it)
+        reached_us = anchor.counted_us + self._condition.duration_us - anchor.held_us
+        return reached_us <= time_us or self._leads(anchor)
 
-    def _leads(self, it: Episode) -> bool:
+    def _leads(self, episode: Episode) -> bool:
         """Returns whether a fast clock has dated an episode's start."""
-        return block_time_us(self.table.view, it.first_height) < it.start_us
+        return block_time_us(self.table.view, episode.first_height) < episode.start_us

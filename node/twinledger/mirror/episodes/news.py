@@ -1,4 +1,4 @@
-"""Finds what some blocks bring to the tracks: readings, corrections, events and closings."""
+"""Finds what new blocks bring to the tracks: readings, corrections, events and closings."""
 # ruff: noqa: S608 - only numbers and constants become part of a statement
 
 from collections import defaultdict
@@ -58,15 +58,17 @@ def reshaped_twins(view: View, after_height: int) -> tuple[list[str], set[str], 
     query = f"SELECT twin_id, kind FROM updates WHERE height > ? AND kind IN ({kinds})"
     rows = all_rows(view.connection, query, after_height)
     losses = EventKind.SERIES_UNSHARED, EventKind.SERIES_ERASED
-    bound = {it for it, kind in rows if kind in _BINDING}
-    return [it for it, _ in rows], bound, any(kind in losses for _, kind in rows)
+    bound = {twin_id for twin_id, kind in rows if kind in _BINDING}
+    return [twin_id for twin_id, _ in rows], bound, any(kind in losses for _, kind in rows)
 
 
 def _may_be_among(series: str, numbers: Collection[int]) -> str:
     """DuckDB is slow to read a long list, so a fleet's series go by their numbers in each twin."""
     if len(numbers) <= _LISTED_MAX:
         return among(series, sorted(numbers))
-    within = among(f"({series}) % {SERIES_END}", sorted({it % SERIES_END for it in numbers}))
+    within = among(
+        f"({series}) % {SERIES_END}", sorted({number % SERIES_END for number in numbers})
+    )
     return f"{series} BETWEEN {min(numbers)} AND {max(numbers)} AND {within}"
 
 
@@ -75,7 +77,7 @@ class News:
 
     Attributes:
         raised: The twins with new events, or with firings, which may have left a command out.
-        closed: Those with new closings.
+        closed: The twins with new closings.
     """
 
     def __init__(self, view: View, roster: Roster, after_height: int) -> None:
@@ -105,7 +107,7 @@ class News:
             elif twin_id in readers:
                 versions.setdefault(twin_id, version)
         query = "SELECT DISTINCT twin_id FROM firings WHERE height > ? AND height <= ?"
-        self.raised.update(it for (it,) in self._rows(query, *heights))
+        self.raised.update(fired_id for (fired_id,) in self._rows(query, *heights))
         for position in transactions:
             self._take_samples(*position)
         for twin_id, version in versions.items():
@@ -125,7 +127,7 @@ class News:
             Receipt.decode(receipt), body.operations, []
         ):
             keys = self._roster.readers.get(event.subject, {})
-            if not any(SERIES_PREFIX + it.series in keys for it in message.record.batches):
+            if not any(SERIES_PREFIX + batch.series in keys for batch in message.record.batches):
                 continue
             for batch in read_operation(message, WIDEST_LIMITS).value.batches:
                 for source, track in keys.get(SERIES_PREFIX + batch.series, {}).items():
@@ -157,7 +159,7 @@ class News:
         first_height = min(lake.arrivals(after_version) if days else (), default=height)
         for collection, day in days:
             period = day * DAY_US, (day + 1) * DAY_US
-            for source, track in (it for each in readers.values() for it in each.items()):
+            for source, track in (entry for tracks in readers.values() for entry in tracks.items()):
                 if source.bound and any(
                     binding.collection == collection for binding in source.bound.bindings
                 ):

@@ -1,4 +1,4 @@
-"""A track's episodes as they would be without the corrections from some block on.
+"""A track's episodes as they would be without the corrections from a given block on.
 
 Those with all corrections and those with none are stored. Where corrections lie close together,
 the ones in between are scanned here, within limits.
@@ -82,7 +82,10 @@ class Past:
             Lookup(correction.source, correction.to_us, END_US, False) for correction in every
         ]
         later = nearest(self.view, wanted, _NEAREST)
-        ends = (next((it[0] + 1 for it in own if it[2] is not None), END_US) for own in later)
+        ends = (
+            next((reading[0] + 1 for reading in own if reading[2] is not None), END_US)
+            for own in later
+        )
         return [
             correction._replace(to_us=end_us)
             for correction, end_us in zip(every, ends, strict=True)
@@ -109,17 +112,17 @@ class Past:
         for height, of_block in groupby(own, attrgetter("height")):
             if height <= after:
                 return
-            for each in of_block:
+            for undone in of_block:
                 held = self._undone(
-                    held, each, [correction for correction in every if correction.height < height]
+                    held, undone, [correction for correction in every if correction.height < height]
                 )
             yield height, within(held, from_us, to_us)
 
     def _undone(
-        self, held: list[Episode], it: Correction, earlier: list[Correction]
+        self, held: list[Episode], undone: Correction, earlier: list[Correction]
     ) -> list[Episode]:
-        old = within(held, it.from_us - 1, it.to_us)
-        span = hull([(it.from_us, it.to_us), *(episode.span for episode in old)])
+        old = within(held, undone.from_us - 1, undone.to_us)
+        span = hull([(undone.from_us, undone.to_us), *(episode.span for episode in old)])
         new = self.stored(span[0] - 1, span[1], as_recorded=True)
         from_us, to_us = hull([span, *(episode.span for episode in new)])
         # Hours that only touch change nothing for each other, unless an episode lies across them.
@@ -128,7 +131,7 @@ class Past:
             correction.from_us < to_us + slack_us and from_us - slack_us < correction.to_us
             for correction in earlier
         ):
-            scanned = self.before(it.height, *span)
+            scanned = self.before(undone.height, *span)
             new = scanned if self.is_complete else new
         rest = (
             episode for episode in held if episode not in old and not within(new, *episode.span)
@@ -152,8 +155,8 @@ class Past:
     def stretches(
         self, view: View, height: int, from_us: int, to_us: int, until_us: int
     ) -> list[Episode]:
-        """Returns the same by the readings of a view, with the stretches that were not checked."""
-        margin_us = self.condition.duration_us * (not self.condition.in_total) + MINUTE_US
+        """Returns the episodes before a block by a view's readings, and unchecked stretches."""
+        margin_us = MINUTE_US + (0 if self.condition.in_total else self.condition.duration_us)
         while True:
             first_us = max(from_us - margin_us, 0)
             last_us = to_us + margin_us
@@ -167,20 +170,20 @@ class Past:
                 return every
             margin_us *= _WIDENING
 
-    def ended(self, it: Episode, end_us: int, height: int = 1) -> Episode:
+    def ended(self, episode: Episode, end_us: int, height: int = 1) -> Episode:
         """Cuts off an episode that lacks the corrections from a block on."""
-        if it.to_us <= end_us:
-            return it
+        if episode.to_us <= end_us:
+            return episode
         layer = Layer(self.table.store, self.track, as_recorded=True)
-        stored = layer.pieces(it.start_us, end_us) if height == 1 else []
+        stored = layer.pieces(episode.start_us, end_us) if height == 1 else []
         if stored[1:] and not self.condition.silent:  # so a long one costs only its last piece
             scanned = self._scan(self.view, stored[-1].start_us, end_us, height, stored[:-1])
         else:
-            scanned = self.before(height, it.start_us + 1, end_us, end_us)
+            scanned = self.before(height, episode.start_us + 1, end_us, end_us)
         if scanned:
             return scanned[-1]._replace(reason=CUT)
         # Beyond the limits. Its peak and its last reading may lie after the cut.
-        cut = it._replace(end_us=end_us, counted_us=end_us, held_us=end_us - it.start_us)
+        cut = episode._replace(end_us=end_us, counted_us=end_us, held_us=end_us - episode.start_us)
         return cut._replace(moment_us=end_us - 1, peak=None, peak_us=None, reason=CUT)
 
     def _scan(
@@ -215,9 +218,9 @@ class Past:
         condition = self.condition
         inputs = self.track.inputs
         last = self._last(height)
-        end_us = max(self._held_until_us(height, *it) for it in [(0, 0), *last])
+        end_us = max(self._held_until_us(height, *point) for point in [(0, 0), *last])
         # The first value of a property applies to imported history too.
-        last = [it for it in last if it != (inputs.created_us, inputs.created_height)]
+        last = [point for point in last if point != (inputs.created_us, inputs.created_height)]
         if last and not condition.has_clock:
             time_us, heard_height = max(last)
             if heard_height < self.track.first_height:
@@ -225,25 +228,29 @@ class Past:
             end_us = min(end_us, time_us + max(condition.duration_us, condition.rule.dead_time_us))
         return end_us + 1
 
-    def known_us(self, it: Episode, height: int) -> int:
+    def known_us(self, episode: Episode, height: int) -> int:
         """Returns how long an episode was known to be before a block; below 0 if it was unknown."""
-        if it.start_us >= self.horizon_us(height):
+        if episode.start_us >= self.horizon_us(height):
             return -1
-        first = it.start_us, 0 if self.condition.silent else it.first_height
-        last = [each for each in self._last(height) if each[0] >= it.start_us]
+        first = episode.start_us, 0 if self.condition.silent else episode.first_height
+        last = [point for point in self._last(height) if point[0] >= episode.start_us]
         if first[1] >= height:
-            first = min(self._nearest(height, *it.span, 1) if last else [], default=(END_US, 0))
-        until_us = max(self._held_until_us(height, *each) for each in (first, *last))
-        return min(until_us, it.to_us) - first[0]
+            first = min(
+                self._nearest(height, *episode.span, 1) if last else [], default=(END_US, 0)
+            )
+        until_us = max(self._held_until_us(height, *point) for point in (first, *last))
+        return min(until_us, episode.to_us) - first[0]
 
-    def has_reading(self, it: Episode, heights: range) -> bool:
-        """Returns whether one of some blocks has a reading within an episode. In doubt it has."""
-        if it.height < heights.stop or it.heard_height in heights:
-            return it.height >= heights.start
-        wanted = [Lookup(source, *it.span, True) for source in self.track.inputs.sources]
+    def has_reading(self, episode: Episode, heights: range) -> bool:
+        """Returns whether a block in `heights` has a reading in an episode; True if in doubt."""
+        if episode.height < heights.stop or episode.heard_height in heights:
+            return episode.height >= heights.start
+        wanted = [Lookup(source, *episode.span, True) for source in self.track.inputs.sources]
         count = READINGS_MAX if heights.start else 1
         every = nearest(replace(self.view, height=heights.stop - 1), wanted, count)
-        return any(len(own) >= count or any(each[3] in heights for each in own) for own in every)
+        return any(
+            len(own) >= count or any(reading[3] in heights for reading in own) for own in every
+        )
 
     def _held_until_us(self, height: int, time_us: int, heard_height: int) -> int:
         """A value holds for as long as the ledger has known it."""
@@ -256,7 +263,7 @@ class Past:
         return self._latest[height]
 
     def _nearest(self, height: int, from_us: int, to_us: int, count: int) -> list[tuple[int, int]]:
-        """Returns the times and blocks of some readings from before a block."""
+        """Returns the times and blocks of the nearest readings from before a block."""
         wanted = [Lookup(source, from_us, to_us, False) for source in self.track.inputs.sources]
         every = nearest(replace(self.view, height=height - 1), wanted, count)
-        return [(it[0], it[3]) for own in every for it in own]
+        return [(reading[0], reading[3]) for own in every for reading in own]

@@ -46,7 +46,7 @@ class Piece:
     Attributes:
         basis_us: The time of the oldest private sample on which it rests.
         moments: The times at which something was written. The last is `moment_us`.
-        readings: Those among them that confirm it, from `first_us` to `last_us`.
+        readings: The moments that confirm it, from `first_us` to `last_us`.
         is_dropped: Whether a null has come since the last reading.
         score: How bad the peak is.
         height: The greatest of all moments. The other heights are those of single moments.
@@ -182,11 +182,11 @@ class Episode(NamedTuple):
 
     def up_to_last_reading(self) -> "Episode":
         """Returns it without the time from its last reading until it was cut off."""
-        it = self
+        episode = self
         tail_us = self.counted_us - self.moment_us
-        if it.gaps and GAP_US < tail_us <= it.gap_us:
-            it = it._replace(gaps=it.gaps - 1, gap_us=it.gap_us - tail_us)
-        return it._replace(held_us=it.held_us - tail_us, counted_us=it.moment_us)
+        if episode.gaps and GAP_US < tail_us <= episode.gap_us:
+            episode = episode._replace(gaps=episode.gaps - 1, gap_us=episode.gap_us - tail_us)
+        return episode._replace(held_us=episode.held_us - tail_us, counted_us=episode.moment_us)
 
     def overlaps(self, from_us: int, to_us: int) -> bool:
         """Returns whether it has a part of a period."""
@@ -205,7 +205,7 @@ def within(episodes: list[Episode], from_us: int, to_us: int) -> list[Episode]:
 
 
 def hull(periods: Sequence[tuple[int, int]]) -> tuple[int, int]:
-    """Returns the shortest period that has some others."""
+    """Returns the shortest period that contains all `periods`."""
     return min(periods)[0], max(period[1] for period in periods)
 
 
@@ -233,25 +233,37 @@ def episodes_of(condition: Condition, pieces: Iterable[Piece]) -> Iterator[Episo
         yield _episode(condition, piece)
 
 
-def _episode(condition: Condition, it: Piece) -> Episode:
-    end_us = None if it.end_us == END_US else it.end_us
-    moment_us = max(it.start_us, it.last_us if condition.has_samples else it.moment_us)
+def _episode(condition: Condition, piece: Piece) -> Episode:
+    end_us = None if piece.end_us == END_US else piece.end_us
+    moment_us = max(piece.start_us, piece.last_us if condition.has_samples else piece.moment_us)
     counted_us = moment_us if end_us is None else end_us
-    held_us = counted_us - it.start_us
-    last_us = max(it.start_us, it.last_us)
+    held_us = counted_us - piece.start_us
+    last_us = max(piece.start_us, piece.last_us)
     gaps = 0
     gap_us = 0
-    confirmed = it.state == State.HELD
+    confirmed = piece.state == State.HELD
     if condition.has_samples and confirmed:
-        head_us = it.first_us - it.start_us
+        head_us = piece.first_us - piece.start_us
         tail_us = counted_us - last_us
-        ends = [head_us] * (head_us > GAP_US) + [tail_us] * (it.is_dropped or tail_us > GAP_US)
-        gaps = it.gaps + len(ends)
-        gap_us = it.gap_us + sum(ends)
-        confirmed = last_us - it.start_us >= (1 if condition.in_total else condition.duration_us)
+        ends = [head_us] if head_us > GAP_US else []
+        if piece.is_dropped or tail_us > GAP_US:
+            ends.append(tail_us)
+        gaps = piece.gaps + len(ends)
+        gap_us = piece.gap_us + sum(ends)
+        confirmed = last_us - piece.start_us >= (1 if condition.in_total else condition.duration_us)
     return Episode(
-        *(it.start_us, end_us, held_us, counted_us, it.peak, it.peak_us, gaps, gap_us, confirmed),
-        *(held_us >= condition.duration_us, it.readings, it.state, it.reason),
-        *(min(it.basis_us, it.start_us), moment_us, it.score),
-        *(it.peak_height, it.first_height, it.last_height, it.height),
+        *(
+            piece.start_us,
+            end_us,
+            held_us,
+            counted_us,
+            piece.peak,
+            piece.peak_us,
+            gaps,
+            gap_us,
+            confirmed,
+        ),
+        *(held_us >= condition.duration_us, piece.readings, piece.state, piece.reason),
+        *(min(piece.basis_us, piece.start_us), moment_us, piece.score),
+        *(piece.peak_height, piece.first_height, piece.last_height, piece.height),
     )

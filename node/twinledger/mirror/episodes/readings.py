@@ -21,7 +21,7 @@ from twinledger.mirror.episodes.scanner import DOUBT, LIFE, Reading, Unreadable
 from twinledger.mirror.episodes.sources import PRUNED, Inputs, Source
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX, is_series
 from twinledger.mirror.reading.sql import sample_values
-from twinledger.mirror.reading.sql.bindings import Bound, slots_of
+from twinledger.mirror.reading.sql.bindings import ReadableSeries, slots_of
 from twinledger.mirror.reading.sql.old_samples import Need, Take, table_for
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.sql.private import gaps
@@ -37,7 +37,7 @@ CHANGES: Final = f"""SELECT time_us, height, version, removed, {_JSON} FROM chan
 """The query for the rows that `reading_of` takes of a property or relationship."""
 _SERIES_ID: Final = "SELECT series_id FROM series_ids WHERE twin_id = ? AND series = ?"
 _MOVED_MAX: Final = 10_000
-"""Of a period's samples that have moved to Iceberg, so many are searched for a later one."""
+"""The most samples of a period, among those moved to Iceberg, that are searched for a later one."""
 PRIVATE_COLUMNS: Final = f"time_us, height, 0, number, {_JSON}"
 _TOO_LARGE: Final = Unreadable(State.FAILED, "a value is too large, or too many have one time")
 _FIRST_REACH_US: Final = 15 * MINUTE_US
@@ -181,8 +181,10 @@ def nearest(view: View, lookups: Sequence[Lookup], count: int) -> list[list[Read
 
     With a negative `count`, they are those of the last times.
     """
-    rows = [_public(view, it, count) if it.from_us < it.to_us else [] for it in lookups]
-    groups = defaultdict[tuple[int, int], dict[int, tuple[Bound, int, int]]](dict)
+    rows = [
+        _public(view, lookup, count) if lookup.from_us < lookup.to_us else [] for lookup in lookups
+    ]
+    groups = defaultdict[tuple[int, int], dict[int, tuple[ReadableSeries, int, int]]](dict)
     for index, lookup in enumerate(lookups):
         source, from_us, to_us = lookup[:3]
         if source.bound and source.bound.readable and from_us < to_us:
@@ -192,8 +194,8 @@ def nearest(view: View, lookups: Sequence[Lookup], count: int) -> list[list[Read
         for index, private in _private(view, wanted, count, corrected_by):
             rows[index] += private
     return [
-        [reading_of(it.source, row) for row in sorted(own, key=itemgetter(0, 2))]
-        for it, own in zip(lookups, rows, strict=True)
+        [reading_of(lookup.source, row) for row in sorted(own, key=itemgetter(0, 2))]
+        for lookup, own in zip(lookups, rows, strict=True)
     ]
 
 
@@ -252,8 +254,8 @@ def _samples(view: View, lookup: Lookup, name: str, count: int) -> str:
     height = lookup.last_correction(view)
     if sample_values.corrected_height(view) > height:
         value = ", ".join(
-            f"CASE WHEN r.series_id IS NULL THEN s.{it} ELSE r.{it} END AS {it}"
-            for it in ("type", "number", "json")
+            f"CASE WHEN r.series_id IS NULL THEN s.{column} ELSE r.{column} END AS {column}"
+            for column in ("type", "number", "json")
         )
         table = f"""(SELECT s.series_id, s.time_us, s.height, s.version, {value} FROM {table} s
             LEFT JOIN replaced_samples r ON r.series_id = s.series_id AND r.time_us = s.time_us
@@ -264,7 +266,7 @@ def _samples(view: View, lookup: Lookup, name: str, count: int) -> str:
 
 
 def _private(
-    view: View, wanted: dict[int, tuple[Bound, int, int]], count: int, corrected_by: int
+    view: View, wanted: dict[int, tuple[ReadableSeries, int, int]], count: int, corrected_by: int
 ) -> Iterator[tuple[int, list[Any]]]:
     """Looks ever further from one end of each period, so a few samples cost no whole history."""
     lake, reach_us = view.lake, _FIRST_REACH_US
@@ -272,7 +274,9 @@ def _private(
     days = lake.days(slots_of(series), min(starts), max(ends))
     first_us = days.start * DAY_US
     last_us = days.stop * DAY_US
-    periods = {at: (max(it[1], first_us), min(it[2], last_us)) for at, it in wanted.items()}
+    periods = {
+        at: (max(request[1], first_us), min(request[2], last_us)) for at, request in wanted.items()
+    }
     while periods and days:
         near = {
             at: (start, min(end, start + reach_us))

@@ -88,7 +88,7 @@ def _total(past: Past) -> Search:
         if at_most_us >= duration_us:
             candidates.append((at_most_us, height, held))
     totals = ((height, _total_before(past, height, held)) for _, height, held in candidates)
-    last_height, longest = next((it for it in totals if it[1]), (0, None))
+    last_height, longest = next((total for total in totals if total[1]), (0, None))
     if longest is None:
         return Search()
     for at_most_us, height, held in sorted(candidates, key=itemgetter(0), reverse=True):
@@ -100,7 +100,7 @@ def _total(past: Past) -> Search:
 
 
 def _total_before(past: Past, height: int, held: list[Episode]) -> Episode | None:
-    """Returns the sum of some episodes, if enough of them was known before a block."""
+    """Returns the sum of the `held` episodes, if enough of them was known before a block."""
     if sum(max(past.known_us(episode, height), 0) for episode in held) < past.condition.duration_us:
         return None
     *rest, last = within(held, 0, horizon_us := past.horizon_us(height))
@@ -114,17 +114,25 @@ def _episodes(
     duration_us = past.condition.duration_us
     first = list[Removal]()
     every = past.corrections(max(span[0] - duration_us, 0), span[1] + duration_us)
-    for episode in (it for it in recorded if it.may_last and not _covers(taken, *it.span)):
-        own = (each.height for each in every if episode.overlaps(each.from_us - 1, each.to_us))
+    for episode in (
+        episode for episode in recorded if episode.may_last and not _covers(taken, *episode.span)
+    ):
+        own = (
+            removal.height
+            for removal in every
+            if episode.overlaps(removal.from_us - 1, removal.to_us)
+        )
         if (height := min(own, default=0)) and past.known_us(episode, height) >= duration_us:
             first.append(Removal(past.ended(episode, past.horizon_us(height)), height))
     in_term = [removal for removal in first if removal.height >= past.track.first_height]
-    remaining = [it for it, _ in first if within(taken, *it.span)]
-    shortened = [it for it, _ in in_term if it in remaining]
-    gone = [it for it, _ in in_term if it not in shortened]
+    remaining = [episode for episode, _ in first if within(taken, *episode.span)]
+    shortened = [episode for episode, _ in in_term if episode in remaining]
+    gone = [episode for episode, _ in in_term if episode not in shortened]
     longer = []
     between = []
-    for correction in (it for it in every if it.from_us <= span[1] and span[0] < it.to_us):
+    for correction in (
+        removal for removal in every if removal.from_us <= span[1] and span[0] < removal.to_us
+    ):
         reach = correction.from_us, correction.to_us - 1
         if _covers(taken, *reach) or _covers(gone, *reach) or not past.is_complete:
             continue
@@ -145,13 +153,15 @@ def _episodes(
     return Search(_apart(taken, [*longer, *in_term, *between, *first]), remaining)
 
 
-def _may_remove(past: Past, it: Correction, every: list[Correction], is_in_shortened: bool) -> bool:
+def _may_remove(
+    past: Past, candidate: Correction, every: list[Correction], is_in_shortened: bool
+) -> bool:
     """Returns whether a correction may have removed an alarm which earlier ones had shaped."""
-    earlier = [correction for correction in every if correction.height < it.height]
+    earlier = [correction for correction in every if correction.height < candidate.height]
     duration_us = past.condition.duration_us
     # What it leaves of that alarm is too short, so one of those lies within the duration.
-    from_us = it.from_us - duration_us
-    to_us = it.to_us + duration_us
+    from_us = candidate.from_us - duration_us
+    to_us = candidate.to_us + duration_us
     near = [
         correction.height
         for correction in earlier
@@ -160,7 +170,7 @@ def _may_remove(past: Past, it: Correction, every: list[Correction], is_in_short
     if not (is_in_shortened and earlier):
         return bool(near)
     return not near or block_time_us(past.view, max(near)) + _RUN_US <= block_time_us(
-        past.view, it.height
+        past.view, candidate.height
     )
 
 

@@ -68,7 +68,7 @@ class _DeadTimes:
 
 
 def update(table: AlarmTable, track: Track, periods: list[tuple[int, int]]) -> bool:
-    """Renews the alarms of some periods and of new events. Returns whether more events wait."""
+    """Renews the alarms of `periods` and of new events. Returns whether more events wait."""
     count = min(EVENTS_MAX, _CORRECTED_EVENTS_MAX) if track.is_corrected else EVENTS_MAX
     condition = track.inputs.condition
     events = new_events(table, track, count)

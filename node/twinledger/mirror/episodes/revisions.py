@@ -1,4 +1,4 @@
-"""The changes of a store that no scan makes: for an erasure, a correction, a term, a recovery."""
+"""Updates stored episodes after an erasure, a correction, a change of term or a recovery."""
 
 from collections.abc import Sequence
 from typing import Any, Final
@@ -58,8 +58,8 @@ def erase_former(view: View, head: Head, store: Connection) -> list[Alarm]:
     """
     doubtful: list[Alarm] = []
     stored, present = (
-        select(it.c.twin_id, it.c.rule, it.c.rule_version)
-        for it in (episode_schema.alarms, episode_schema.tracks)
+        select(table.c.twin_id, table.c.rule, table.c.rule_version)
+        for table in (episode_schema.alarms, episode_schema.tracks)
     )
     for twin_id, rule, version in store.execute(stored.except_(present)).all():
         key = {"twin_id": twin_id, "rule": rule, "rule_version": version}
@@ -67,10 +67,12 @@ def erase_former(view: View, head: Head, store: Connection) -> list[Alarm]:
         if inputs.doubt_us == END_US:  # it has too many sources to list them
             store.execute(delete(episode_schema.alarms).filter_by(**key))
         for source in inputs.sources:
-            if lost := [it[:2] for it in possibly_used(view, source.bound)]:
+            if lost := [stretch[:2] for stretch in possibly_used(view, source.bound)]:
                 gone = _erase_alarms(store, key, lost, holes=holes(view, source.bound, head))
                 doubtful += (alarm for alarm in gone if _has_rest(alarm, lost))
-            for overhang in (it for it in source.overhangs if it.is_unchecked(head)):
+            for overhang in (
+                overhang for overhang in source.overhangs if overhang.is_unchecked(head)
+            ):
                 doubtful += _erase_alarms(store, key, [overhang[:2]], overhang.height or END_US)
     return doubtful
 
@@ -126,7 +128,7 @@ def _erase_alarms(
 def copy_layer(track: Track, store: Connection) -> None:
     """Stores a track's stretches once more, as the recorded ones."""
     for table in STRETCHES:
-        query = select(*(true() if it.name == "as_recorded" else it for it in table.c))
+        query = select(*(true() if column.name == "as_recorded" else column for column in table.c))
         query = query.where(table.c.twin_id == track.twin_id, table.c.rule == track.rule)
         store.execute(insert(table).from_select([*table.c], query))
 

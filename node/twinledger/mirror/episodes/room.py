@@ -1,4 +1,4 @@
-"""Limits the room that the twins of one other member take in the file of private episodes.
+"""Limits the space that another member's twins take in the file of private episodes.
 
 A segment of a few bytes can cross a rule's limit thousands of times, and each crossing is an alarm.
 A twin's owner chooses its rules, so the owner pays. Beyond its quota, its readings wait unchecked.
@@ -17,7 +17,7 @@ from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.reading.view import View
 
 _REST_FACTOR: Final = 50
-"""Counting rests for so many times as long as it took, and for at least a minute."""
+"""After counting, rest for this multiple of the time it took, and for at least a minute."""
 _PIECES: Final = "SELECT twin_id, count(*) FROM episode_pieces GROUP BY twin_id"
 
 
@@ -25,7 +25,7 @@ class Room:
     """Knows the twins whose owners have used their quota. The own member has none.
 
     Attributes:
-        full_members: Those owners.
+        full_members: The members that have used their quota.
     """
 
     def __init__(self, own_member: str, quota_bytes: int) -> None:
@@ -60,7 +60,9 @@ class Room:
             for owner, count in by_owner.items()
             if owner != self._own_member and size * count >= self._quota_bytes * by_owner.total()
         }
-        self._full_twins = {it for it, owner in owners.items() if owner in self.full_members}
+        self._full_twins = {
+            twin_id for twin_id, owner in owners.items() if owner in self.full_members
+        }
         rest_us = round(_REST_FACTOR * (time.monotonic() - began_s) * SECOND_US)
         self._due_us = now_us + max(MINUTE_US, rest_us)
 

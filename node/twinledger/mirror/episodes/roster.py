@@ -45,7 +45,7 @@ class Roster:
     Attributes:
         readers: By twin and key, the tracks that read it. `private` has the same by series number.
         unchecked: The twins whose rules or inputs may have changed, in order.
-        urgent: Those among them that have tracks. No block is taken in before they are checked.
+        urgent: The unchecked twins that have tracks. No block is taken in before they are checked.
         crowded: The twins that lack a track, since there are too many.
         ending: The tracks for which a later term waits.
         changed: The tracks whose rows are outdated.
@@ -72,7 +72,7 @@ class Roster:
         self._day = 0
         self._has_seen_lake = False
         self._knows_overhangs = all(
-            _KNOWS_OVERHANGS in json.loads(it.sources or "{}") for it in self if is_private
+            _KNOWS_OVERHANGS in json.loads(track.sources or "{}") for track in self if is_private
         )
 
     def __iter__(self) -> Iterator[Track]:
@@ -126,7 +126,7 @@ class Roster:
         """Keeps a track's present episodes as the recorded ones, at its first correction."""
         if not (track.is_corrected or track.is_sealed):
             track.is_corrected = True
-            track.postpone(*(it._replace(as_recorded=True) for it in track.backlog))
+            track.postpone(*(stale._replace(as_recorded=True) for stale in track.backlog))
             self.writes.append(partial(revisions.copy_layer, track))
 
     def note_lake(self, view: View) -> None:
@@ -154,17 +154,22 @@ class Roster:
     def note_twin(self, twin_id: str) -> None:
         """Has a twin checked, and those that read it."""
         keys = self.readers.get(twin_id, {}).values()
-        for each in {twin_id, *(reader.twin_id for readers in keys for reader in readers.values())}:
-            if each in self.tracks:
-                self.urgent.add(each)
+        for affected_id in {
+            twin_id,
+            *(reader.twin_id for readers in keys for reader in readers.values()),
+        }:
+            if affected_id in self.tracks:
+                self.urgent.add(affected_id)
             else:
-                self.unchecked[each] = None
+                self.unchecked[affected_id] = None
 
     def note_terms(self, view: View, head: Head, *, is_erasing: bool) -> None:
         """Has the twins checked whose rules have changed, or whose samples expire."""
         rules, twin_ids = self._acceptances.changes(view)
         self.unchecked |= dict.fromkeys(twin_ids)
-        self.urgent.update(it.twin_id for it in (self if rules else ()) if it.rule in rules)
+        self.urgent.update(
+            track.twin_id for track in (self if rules else ()) if track.rule in rules
+        )
         if self._day != (day := view.visibility.time_us // DAY_US):
             self._day, is_erasing = day, True
             every = (pair for readers in self.private.values() for pair in readers.items())
@@ -177,7 +182,7 @@ class Roster:
             self._erase_and_restore(partial(revisions.erase_former, view, since))
 
     def note_bindings(self, view: View, height: int, twin_ids: set[str] | None = None) -> None:
-        """Brings other versions' alarms in line with the bindings after a height, of some twins."""
+        """Aligns other versions' alarms on `twin_ids` with the bindings after a height."""
         if not self.is_private:
             return
         for track, track_shifts in shifts.of_tracks(view, self, height, twin_ids):
@@ -231,7 +236,7 @@ class Roster:
         term, every = _term_of(view, track, every)
         past = _digest(every, term.since) if term else ""
         if term is None or (track.terms_digest != past and not terms.is_replaying(view)):
-            earlier = [it for it in every if term is None or it.since < term.since]
+            earlier = [other for other in every if term is None or other.since < term.since]
             if (first := self._first(view, *names, earlier)) or term is None:
                 if self.is_private:  # a new track knows of no loss, and the alarms outlast this one
                     self._renew(view, track, inputs_of_track(view, track))
@@ -246,7 +251,7 @@ class Roster:
             self._begin(view, later, every, height, track)
 
     def _first(self, view: View, twin_id: str, rule: str, some: Sequence[Term]) -> Track | None:
-        """Returns a new track for the first of some terms that concerns this store."""
+        """Returns a new track for the first of the given terms that concerns this store."""
         for version, since, until in some:
             track = Track(twin_id, rule, version, since, until)
             inputs = inputs_of_track(view, track)
@@ -278,7 +283,8 @@ class Roster:
             track.terms_digest = _digest(every, track.since_height)
         if old and not self.is_private:
             track.judged_version = old.judged_version
-            self.writes += [partial(revisions.take_over, track)] * bool(track.until_height)
+            if track.until_height:
+                self.writes.append(partial(revisions.take_over, track))
         self._count += 1
         self.tracks.setdefault(track.twin_id, {})[track.rule] = track
         term = Term(track.rule_version, track.since_height, track.until_height)
@@ -289,21 +295,25 @@ class Roster:
     ) -> Track | None:
         """Renews a track for a term. Returns the one that is to follow it."""
         inputs = inputs_of_track(view, track)
-        following = [it for it in every if it.since > term.since]
+        following = [other for other in every if other.since > term.since]
         later = self._first(view, track.twin_id, track.rule, following)
         begun = _private_since(inputs) if self.is_private else 0
         since = max(term.since, begun)
         is_in_order = track.terms_digest == _digest(every, term.since)
-        own = (it for it in every if it.version == term.version and begun < it.until <= term.since)
+        own = (
+            other
+            for other in every
+            if other.version == term.version and begun < other.until <= term.since
+        )
         track.earlier_terms = tuple(
-            range(max(it.since, begun), it.until) for it in own if is_in_order
+            range(max(other.since, begun), other.until) for other in own if is_in_order
         )
         old_since = track.since_height
         old_until = track.until_height
         track.is_sealed = False
         track.since_height, track.until_height = since, term.until
         track.next_term_height = later.since_height if later else 0
-        track.is_resumed = any(it.version == term.version for it in following)
+        track.is_resumed = any(other.version == term.version for other in following)
         self._renew(view, track, inputs)
         if old_since != since or old_until not in (0, track.until_height):
             self.outdate_all(track, view.visibility.time_us)
@@ -315,7 +325,8 @@ class Roster:
         if not self.is_private and (begun := _private_since(inputs)):
             track.until_height = min(track.until_height or begun, begun)
             inputs.sources = [
-                replace(it, bound=None, lost=(), overhangs=(), reopened=()) for it in inputs.sources
+                replace(source, bound=None, lost=(), overhangs=(), reopened=())
+                for source in inputs.sources
             ]
         if track.until_height:
             inputs.end_us = min(inputs.end_us, block_time_us(view, track.until_height))
@@ -343,10 +354,12 @@ class Roster:
             "unrenewed": track.unrenewed,
             _KNOWS_OVERHANGS: self.is_private,
         }
-        new |= {name: it for name, it in notes.items() if it} | {"method": _METHOD}
-        names = ["columns", "doubt_us", *["method"] * track.is_corrected]
+        new |= {name: note for name, note in notes.items() if note} | {"method": _METHOD}
+        names = ["columns", "doubt_us"]
+        if track.is_corrected:
+            names.append("method")
         if old.get("last", track.next_term_height) != track.next_term_height or any(
-            old.get(it) != new[it] for it in names
+            old.get(name) != new[name] for name in names
         ):
             if _is_corrected(view, inputs):
                 self.note_correction(track)
@@ -357,7 +370,7 @@ class Roster:
         if old and old["end_us"] != new["end_us"]:
             # Once a later term seals it, no timer wakes it for what was due before its end.
             track.outdate(min(old["end_us"], new["end_us"], track.wake_us), END_US)
-        was_lost, is_lost = ({*map(tuple, it.get("lost", ()))} for it in (old, new))
+        was_lost, is_lost = ({*map(tuple, notes.get("lost", ()))} for notes in (old, new))
         if self.is_private and _KNOWS_OVERHANGS not in old:
             was_lost -= is_lost  # such a store may have kept alarms of any loss
         # Two bindings have equal overhangs if the ledger's time stood still between their ends.
@@ -369,7 +382,7 @@ class Roster:
         was_lost.difference_update(overhangs - Counter(map(tuple, old.get("lost", ()))))
         for from_us, to_us, _, column in was_lost ^ is_lost if old else ():
             track.outdate(from_us, to_us, column)
-            if any(it[:2] == (from_us, to_us) for it in is_lost):
+            if any(stretch[:2] == (from_us, to_us) for stretch in is_lost):
                 is_overhang = any(overhang[:2] == (from_us, to_us) for overhang in overhangs)
                 erase = partial(revisions.erase, is_overhang=is_overhang)
                 self._erase_and_restore(partial(erase, track, from_us, to_us))
@@ -417,13 +430,17 @@ def _term_of(view: View, track: Track, every: list[Term]) -> tuple[Term | None, 
     Of a gap, a track may know more than the records do.
     """
     version, since = track.rule_version, track.since_height
-    for it in every:
-        if it.version == version and it.since <= since and not 0 < it.until <= since:
-            return it, every
-    for gap in (it for it in terms.gaps(view) if since in it):
-        ends = [gap.stop, track.until_height, *(it.since for it in every)]
+    for candidate in every:
+        if (
+            candidate.version == version
+            and candidate.since <= since
+            and not 0 < candidate.until <= since
+        ):
+            return candidate, every
+    for gap in (gap for gap in terms.gaps(view) if since in gap):
+        ends = [gap.stop, track.until_height, *(term.since for term in every)]
         term = Term(version, since, min(view.height, *(end for end in ends if end > since)))
-        return term, sorted([term, *every], key=lambda it: it.since)
+        return term, sorted([term, *every], key=lambda term: term.since)
     return None, every
 
 

@@ -184,7 +184,9 @@ class Scanner:
             elif is_sample:
                 self._times_us.pop(column, None)
         for column in ties and ties.keys() & previous:
-            ties[column] = [it for _, it in sorted({repr(it): it for it in ties[column]}.items())]
+            ties[column] = [
+                value for _, value in sorted({repr(tie): tie for tie in ties[column]}.items())
+            ]
             values[column] = ties[column][-1]
         return greatest, has_sample
 
@@ -226,7 +228,7 @@ class Scanner:
                 return
             last.end_us = time_us
         if self.outcome is not _FALSE:
-            times_us = (us for it, us in self._times_us.items() if it in self._private)
+            times_us = (us for column, us in self._times_us.items() if column in self._private)
             basis_us = min(times_us, default=time_us) if self.outcome[0] in COUNTED else time_us
             self._pieces.append(Piece(time_us, END_US, *self.outcome, basis_us))
 
@@ -268,7 +270,9 @@ class Scanner:
         ):  # the last is as `_take` left it
             self._values.update(zip(columns, choice, strict=True))
             results.append((self._evaluate(), self._peak))
-        outcome, self._peak = max(results, key=lambda it: (_RANKS.index(it[0][0]), it[1] or ()))
+        outcome, self._peak = max(
+            results, key=lambda entry: (_RANKS.index(entry[0][0]), entry[1] or ())
+        )
         return outcome
 
     def _silence(self) -> _Outcome:
@@ -276,7 +280,7 @@ class Scanner:
         for value in map(self._values.get, keys):
             if type(value) is Unreadable and value.state == State.UNKNOWN:
                 return value
-        times_us = [self._times_us[it] for it in keys if it in self._times_us]
+        times_us = [self._times_us[key] for key in keys if key in self._times_us]
         written_us = max(times_us, default=self._times_us.get(LIFE))
         if written_us is None:
             return _FALSE
@@ -319,7 +323,7 @@ def value_in(
     if path.startswith(RELATED):
         relationship, path = related_path(path)
         prefix = f"{RELATIONSHIP_PREFIX}{relationship}/"
-        links = [k for k, it in columns.items() if k.startswith(prefix) and it is not MISSING]
+        links = [k for k, value in columns.items() if k.startswith(prefix) and value is not MISSING]
         if unread := [columns[link] for link in links if type(columns[link]) is Unreadable]:
             return unread[0]
         if len(links) > 1:

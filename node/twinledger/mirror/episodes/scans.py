@@ -1,4 +1,4 @@
-"""Scans what is new: at once if it follows a track's last reading, and else from the backlog."""
+"""Scans new readings: at once if they follow a track's last reading, else from the backlog."""
 
 import time
 from collections.abc import Iterator, Sequence
@@ -49,7 +49,7 @@ def go_on(roster: Roster, track: Track, new: list[Reading], now_us: int) -> list
     if (
         is_overdue
         or len(track.scanners) <= track.is_corrected
-        or any(new and new[0][0] <= it.time_us for it in track.scanners.values())
+        or any(new and new[0][0] <= scanner.time_us for scanner in track.scanners.values())
     ):
         put_off(roster, track, new)
         return []
@@ -67,7 +67,8 @@ def go_on(roster: Roster, track: Track, new: list[Reading], now_us: int) -> list
             track.postpone(Stale(as_recorded, "", to_us, END_US))
             roster.touch(track)
         spans = [(piece.start_us, piece.end_us, piece.state) for piece in pieces]
-        if is_awaited or state not in _AT_REST or spans != [(from_us, END_US, state)] * bool(state):
+        unchanged = [(from_us, END_US, state)] if state else []
+        if is_awaited or state not in _AT_REST or spans != unchanged:
             is_plain = {state, *(piece.state for piece in pieces)} <= {"", State.HELD}
             result.append(Scan(track, as_recorded, from_us, to_us, pieces, is_plain))
     return result
@@ -94,7 +95,7 @@ def put_off(roster: Roster, track: Track, new: list[Reading]) -> None:
 def work_off(
     view: View, store: Connection, tracks: Sequence[Track], now_us: int, until_s: float
 ) -> Iterator[Scan]:
-    """Scans the most recent period in the backlog of some tracks, as far as the time allows."""
+    """Scans the most recent period in the backlog of `tracks`, as far as the time allows."""
     groups: dict[int, list[Track]] = {}
     for track in tracks:
         groups.setdefault(min(track.next_term_height or view.height, view.height), []).append(track)
@@ -109,7 +110,7 @@ def _scanned(view: View, store: Connection, tracks: Sequence[Track], now_us: int
     _find_ends(view, tracks)
     chosen = list[tuple[Track, int, Request]]()
     for track in tracks:
-        for stale in {it.as_recorded: it for it in track.backlog}.values():
+        for stale in {stale.as_recorded: stale for stale in track.backlog}.values():
             period = Layer(store, track, stale.as_recorded).widened(stale.from_us, stale.to_us)
             request = Request(track.inputs, *period, stale.as_recorded)
             if track.is_corrected:
@@ -118,8 +119,8 @@ def _scanned(view: View, store: Connection, tracks: Sequence[Track], now_us: int
             chosen.append((track, period[1], request))
     if not chosen:
         return
-    count = max(READINGS_MAX // sum(len(it[0].inputs.sources) or 1 for it in chosen), 1)
-    loaded = readings.load(view, [it[2] for it in chosen], count)
+    count = max(READINGS_MAX // sum(len(choice[0].inputs.sources) or 1 for choice in chosen), 1)
+    loaded = readings.load(view, [choice[2] for choice in chosen], count)
     for (track, wanted_us, request), (own, end_us) in zip(chosen, loaded, strict=True):
         private = (source.column for source in track.inputs.sources if source.bound)
         layer = request.as_recorded
@@ -134,14 +135,14 @@ def _scanned(view: View, store: Connection, tracks: Sequence[Track], now_us: int
 def _find_ends(view: View, tracks: Sequence[Track]) -> None:
     """Makes each period of a column reach that column's next reading, until which a value holds."""
     wanted = [
-        (track, it, Lookup(source, it.to_us, END_US, it.as_recorded))
+        (track, stale, Lookup(source, stale.to_us, END_US, stale.as_recorded))
         for track in tracks
-        for it in track.backlog
+        for stale in track.backlog
         for source in track.inputs.sources
-        if source.column == it.column
+        if source.column == stale.column
     ]
-    following = readings.nearest(view, [it[2] for it in wanted], 1)
+    following = readings.nearest(view, [request[2] for request in wanted], 1)
     for track in tracks:
-        track.backlog = [it for it in track.backlog if not it.column]
+        track.backlog = [stale for stale in track.backlog if not stale.column]
     for (track, stale, _), later in zip(wanted, following, strict=True):
         track.postpone(stale._replace(column="", to_us=later[0][0] + 1 if later else END_US))

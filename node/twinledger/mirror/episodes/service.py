@@ -1,4 +1,4 @@
-"""Runs both keepers in a thread of the mirror. No failure of theirs ends it."""
+"""Runs the keepers of public and private episodes in a thread that outlives their failures."""
 
 import asyncio
 import logging
@@ -59,7 +59,9 @@ class Keepers:
         with self._database.reading(None) as connection, ExitStack() as stack:
             access = LakeAccess(
                 member_of(self._identity),
-                lambda it: stack.enter_context(lake.snapshot(connection, it.visibility.time_us)),
+                lambda view: stack.enter_context(
+                    lake.snapshot(connection, view.visibility.time_us)
+                ),
                 not missing_library(),
                 lake.folder.parent,
             )
@@ -113,7 +115,7 @@ async def _keep(
             problems[keeper] = problem
             if problem != earlier:
                 _logger.warning("%s", problem, exc_info=error and error.__cause__)
-        heads = [it.head for it in keepers.both]
+        heads = [keeper.head for keeper in keepers.both]
         mirror.alarm_sequences = tuple(head.sequence for head in heads)
         follower.tracker.note_episodes(report_of(heads, next(iter(problems.values()), None)))
         await asyncio.sleep(rest_s if has_more else _REST_SECONDS)

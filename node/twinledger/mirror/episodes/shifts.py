@@ -1,4 +1,4 @@
-"""The time that new bindings take from the samples that a mirror holds, or give back to them.
+"""Finds the periods that a private series' new bindings hide from a mirror, or give back to it.
 
 A track notices that in its own series. The other versions of its rule may read other series.
 """
@@ -23,7 +23,7 @@ class Shift(NamedTuple):
     is_taken: bool
 
 
-def of_series(series: bindings.Bound | None, height: int) -> Iterator[Shift]:
+def of_series(series: bindings.ReadableSeries | None, height: int) -> Iterator[Shift]:
     """Yields those of the bindings that began after a height."""
     if series is None:
         return
@@ -34,7 +34,7 @@ def of_series(series: bindings.Bound | None, height: int) -> Iterator[Shift]:
         if binding.begun <= height:
             continue
         # They are not in order of time, since one hand-over can cut several.
-        for own in (series.bindings[each] for each in readable if each < hidden):
+        for own in (series.bindings[index] for index in readable if index < hidden):
             from_us = max(own.to_us, binding.from_us)
             to_us = min(overhang_end_us(own), binding.to_us)
             if from_us < to_us:
@@ -52,13 +52,13 @@ def of_tracks(
     @cache
     def of_twin(twin_id: str) -> list[Shift]:
         every = bindings.of_twin(view, twin_id) if twin_ids is None or twin_id in twin_ids else ()
-        return [it for series in every for it in of_series(series, height)]
+        return [shift for series in every for shift in of_series(series, height)]
 
     if twin_ids is not None and not any(map(of_twin, twin_ids)):
         return
     query = "SELECT rule FROM rule_inputs WHERE substr(path, 1, 8) = 'related/'"
-    relating = {it for (it,) in all_rows(view.connection, query)}
-    for track in (it for it in tracks if it.terms_digest or it.next_term_height):
+    relating = {rule for (rule,) in all_rows(view.connection, query)}
+    for track in (track for track in tracks if track.terms_digest or track.next_term_height):
         related = _ever_related(view, track.twin_id) if track.rule in relating else ()
         if shifts := [shift for twin_id in (track.twin_id, *related) for shift in of_twin(twin_id)]:
             yield track, shifts
@@ -67,4 +67,4 @@ def of_tracks(
 def _ever_related(view: View, twin_id: str) -> list[str]:
     query = "SELECT DISTINCT key FROM changes WHERE twin_id = ? AND key > ? AND key < ?"
     keys = RELATIONSHIP_PREFIX, RELATIONSHIP_PREFIX.replace("/", "0")
-    return [it.rpartition("/")[2] for (it,) in all_rows(view.connection, query, twin_id, *keys)]
+    return [key.rpartition("/")[2] for (key,) in all_rows(view.connection, query, twin_id, *keys)]

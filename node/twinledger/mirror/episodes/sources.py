@@ -25,7 +25,7 @@ from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.series.past_values import keys_below, keys_holding
 from twinledger.mirror.reading.sql import bindings
-from twinledger.mirror.reading.sql.bindings import Bound
+from twinledger.mirror.reading.sql.bindings import ReadableSeries
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
 
@@ -64,7 +64,7 @@ class Source:
     unit: str = ""
     eras: tuple[Era, ...] = ()
     is_double: bool = False
-    bound: Bound | None = None
+    bound: ReadableSeries | None = None
     lost: tuple[tuple[int, int, str], ...] = ()
     overhangs: tuple[Overhang, ...] = ()
     reopened: tuple[Period, ...] = ()
@@ -181,9 +181,9 @@ def _source(
     if key.startswith(RELATIONSHIP_PREFIX) or not history:
         return Source(column, twin_id, key)
     if model is None:
-        model = [history[0], *(it for it in history if it[1] <= added_height)][-1][2]
+        model = [history[0], *(row for row in history if row[1] <= added_height)][-1][2]
     unit = models.unit(model, key)
-    eras = tuple(Era(it[0], it[1], conversion(models.unit(it[2], key), unit)) for it in history)
+    eras = tuple(Era(row[0], row[1], conversion(models.unit(row[2], key), unit)) for row in history)
     eras = eras if any(era.conversion != SAME for era in eras) else ()
     is_double = view.once((_is_double, model, key), partial(_is_double, view, model, key))
     bound = bindings.find(view, twin_id, key)

@@ -68,18 +68,20 @@ class Layer:
         )
         stored = self._pieces(kept[0].end_us if kept else first_us - 1, last_us)
         rows = [
-            row for row, it in stored.items() if it.end_us > first_us or it.state == State.ARMED
+            row
+            for row, piece in stored.items()
+            if piece.end_us > first_us or piece.state == State.ARMED
         ]
-        old = [stored[it] for it in rows]
-        left = [it.copy() for it in old if it.start_us < from_us]
+        old = [stored[row] for row in rows]
+        left = [piece.copy() for piece in old if piece.start_us < from_us]
         for piece in left:
             piece.end_us = min(piece.end_us, from_us)
         right = [
-            it
-            if it.start_us >= to_us
-            else Piece(to_us, it.end_us, it.state, it.reason, it.basis_us)
-            for it in old
-            if it.end_us > to_us
+            piece
+            if piece.start_us >= to_us
+            else Piece(to_us, piece.end_us, piece.state, piece.reason, piece.basis_us)
+            for piece in old
+            if piece.end_us > to_us
         ]
         every = _coalesced([*left, *new, *right])
         self._replace(episode_schema.pieces, rows, [*map(_row, every)])
@@ -88,7 +90,7 @@ class Layer:
         if last_us == END_US and not self.track.inputs.condition.silent:
             for summed in joined(kept + every[:-2])[-1:]:
                 self.track.prefixes[self.as_recorded] = summed
-        return min([first_us, *(it.start_us for it in episodes[:1])]), last_us
+        return min([first_us, *(episode.start_us for episode in episodes[:1])]), last_us
 
     def _pieces(self, from_us: int, to_us: int) -> dict[tuple[int, int, str], Piece]:
         rows = (row[3:] for row in self._rows("episode_pieces", from_us, to_us))
@@ -102,9 +104,9 @@ class Layer:
         return bulk.all_rows(self.store, query, *self.key, to_us, *self.key, from_us)
 
     def _replace(self, table: Table, old: list[Any], new: list[Any]) -> None:
-        gone = {it[0] for it in old} - {it[0] for it in new}
-        bulk.delete(self.store, table, [(*self.key, it) for it in gone])
-        bulk.upsert(self.store, table, [(*self.key, *it) for it in {*new} - {*old}])
+        gone = {row[0] for row in old} - {row[0] for row in new}
+        bulk.delete(self.store, table, [(*self.key, start_us) for start_us in gone])
+        bulk.upsert(self.store, table, [(*self.key, *row) for row in {*new} - {*old}])
 
 
 def episode_of(row: Any) -> Episode:

@@ -58,7 +58,7 @@ class Head(NamedTuple):
 
 
 def read_head(store: Connection) -> Head:
-    """Returns how far some tables have come; all zeros before their first step."""
+    """Returns how far a store's tables have come; all zeros before their first step."""
     rows = all_rows(store, "SELECT * FROM episode_head")
     return Head(*rows[0]) if rows else Head()
 
@@ -108,7 +108,7 @@ def private_store(view: View) -> Iterator[Connection | None]:
 
 @contextmanager
 def private_file(folder: Path | None) -> Iterator[Connection | None]:
-    """Does the same for a mirror's folder."""
+    """Opens the file of private episodes in a mirror's folder; yields None if there is none."""
     if folder is None or not _exists(folder / FILE_NAME):
         yield None
         return
@@ -148,7 +148,7 @@ def _exists(path: Path) -> bool:
 @contextmanager
 def _transaction(path: Path, begin: str) -> Iterator[tuple[Connection, int]]:
     with _errors(path), _engine(path).begin() as connection:
-        for statement in (*(f"PRAGMA {it}" for it in _SETTINGS), begin):
+        for statement in (*(f"PRAGMA {setting}" for setting in _SETTINGS), begin):
             all_rows(connection, statement)
         ((version,),) = all_rows(connection, "PRAGMA user_version")
         if version > _VERSION:

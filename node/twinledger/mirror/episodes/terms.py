@@ -1,4 +1,4 @@
-"""From when and until when each version of a rule has bound a twin, and whose terms have changed.
+"""Finds when each version of a rule has bound a twin, and the twins for which that has changed.
 
 The ledger's own `binding_rules` is asked at each height at which a record that it reads has
 changed. The versions of records can have gaps: for good after pruning, or until a replay ends.
@@ -63,7 +63,7 @@ class Acceptances:
         rules = {_names(key)[0] for key, _ in known.keys() ^ self._known}
         twins = []
         if summary[2:] != self._summary[2:]:
-            rules = {it for (it,) in rows("SELECT rule FROM twin_rules")}
+            rules = {rule for (rule,) in rows("SELECT rule FROM twin_rules")}
             twins += rows(_MOVED)
         if summary[4:] != self._summary[4:]:
             self._known = set()
@@ -71,8 +71,10 @@ class Acceptances:
         scopes = set()
         for key, height in known.keys() - self._known:
             if raw := known[key, height]:
-                (rule, owner), it = _names(key), Acceptance.decode(bytes(raw))
-                scopes.update([(owner, it.scope)] * ((rule, it.version) in whens))
+                rule, owner = _names(key)
+                acceptance = Acceptance.decode(bytes(raw))
+                if (rule, acceptance.version) in whens:
+                    scopes.add((owner, acceptance.scope))
         for owner, scope in scopes:
             sort, _, subject = scope.partition("/")
             if sort == "twin":
@@ -85,7 +87,7 @@ class Acceptances:
                 twins += rows("SELECT twin_id FROM twins WHERE owner = ?", owner)
         self._summary = summary
         self._known = {*known}
-        return rules, [it for (it,) in twins]
+        return rules, [twin_id for (twin_id,) in twins]
 
 
 def _names(key: bytes) -> tuple[str, str]:
@@ -101,9 +103,13 @@ def _covered(view: View) -> list[range]:
 def gaps(view: View) -> list[range]:
     """Returns the heights at which the mirror does not know the rules."""
     covered = _covered(view)
-    starts = [0, *(it.stop for it in covered)]
-    stops = [it.start for it in covered]
-    return [it for it in map(range, starts, [*stops, view.newest_height + 1], strict=False) if it]
+    starts = [0, *(heights.stop for heights in covered)]
+    stops = [heights.start for heights in covered]
+    return [
+        heights
+        for heights in map(range, starts, [*stops, view.newest_height + 1], strict=False)
+        if heights
+    ]
 
 
 def is_replaying(view: View) -> bool:
@@ -203,7 +209,7 @@ def _bound_at(
     def ask() -> tuple[dict[str, int], int]:
         state: Any = past
         names = map(split_version_name, binding_rules(state, replace(twin, **fields)))
-        whens = (it for it in names if condition_of(view, *it).rule.kind is RuleKind.WHEN)
+        whens = (name for name in names if condition_of(view, *name).rule.kind is RuleKind.WHEN)
         return dict(whens), past.next_height
 
     own = followed_key(twin.twin_id), binding_key(fields["owner"], twin_scope(twin.twin_id))
@@ -216,15 +222,15 @@ def _since(view: View, twin: TwinRecord, state: Any, height: int, rule: str, ver
     """Returns the block from which a version has bound a twin, by a copied state alone."""
     definition = condition_of(view, rule, version).rule
     owners, models = (
-        [it for it in history_of(view, twin.twin_id, name) if it[1] <= height]
+        [row for row in history_of(view, twin.twin_id, name) if row[1] <= height]
         for name in ("owner", "model")
     )
     follows = definition.second and definition.second.terms.follows
     starts = [
-        max(owned, it.origin.height)
+        max(owned, acceptance.origin.height)
         for _, owned, owner, _ in owners[0 if follows else -1 :]
-        if (it := find_acceptance(state, rule, owner)) and it.version == version
+        if (acceptance := find_acceptance(state, rule, owner)) and acceptance.version == version
     ]
-    of_scope = [it for it in models if definition.scope == f"model/{it[2]}"][-1:] or models[:1]
+    of_scope = [row for row in models if definition.scope == f"model/{row[2]}"][-1:] or models[:1]
     first = min(starts, default=added_height(view, rule, version))
-    return int(max([first, *(it[1] for it in of_scope)]))
+    return int(max([first, *(row[1] for row in of_scope)]))

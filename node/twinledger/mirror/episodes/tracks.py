@@ -104,7 +104,7 @@ class Track:
         )
 
     def note(self, **values: object) -> None:
-        """Changes some entries of `sources`."""
+        """Changes the given entries of `sources`."""
         self.sources = json.dumps(json.loads(self.sources or "{}") | values, separators=(",", ":"))
 
     def end_renewal(self, periods: list[tuple[int, int]]) -> None:
@@ -162,12 +162,12 @@ class Track:
 
     def is_stale(self, from_us: int, to_us: int) -> bool:
         """Returns whether a part of a period is sure to be scanned again."""
-        return any(it.from_us < to_us and from_us < it.to_us for it in self.backlog)
+        return any(stale.from_us < to_us and from_us < stale.to_us for stale in self.backlog)
 
     def awaits_layer(self, from_us: int, to_us: int) -> bool:
         """Returns whether only one of two layers is scanned for a period. The other renews it."""
-        stale = (it for it in self.backlog if it.from_us < to_us and from_us < it.to_us)
-        return self.is_corrected and len({it.as_recorded for it in stale}) == 1
+        stale = (stale for stale in self.backlog if stale.from_us < to_us and from_us < stale.to_us)
+        return self.is_corrected and len({stretch.as_recorded for stretch in stale}) == 1
 
     def outdate(self, from_us: int, to_us: int, column: str = "") -> None:
         """Has a period scanned again."""
@@ -182,11 +182,15 @@ class Track:
             distances = sorted(b.from_us - a.to_us for a, b in pairwise(every) if a[:2] == b[:2])
             slack_us = max([0, *distances[: len(every) - _BACKLOG_MAX]]) + 1
         result: list[Stale] = []
-        for it in every:
-            if result and result[-1][:2] == it[:2] and it.from_us < result[-1].to_us + slack_us:
-                result[-1] = result[-1]._replace(to_us=max(result[-1].to_us, it.to_us))
+        for stale in every:
+            if (
+                result
+                and result[-1][:2] == stale[:2]
+                and stale.from_us < result[-1].to_us + slack_us
+            ):
+                result[-1] = result[-1]._replace(to_us=max(result[-1].to_us, stale.to_us))
             else:
-                result.append(it)
+                result.append(stale)
         self.backlog = result
         self.cache.clear()
         for period in periods:
@@ -197,12 +201,15 @@ class Track:
 
     def note_scanned(self, as_recorded: bool, from_us: int, to_us: int, wanted_us: int) -> None:
         """Takes a period out of the backlog. The scan was meant to reach `wanted_us`."""
-        own = [it for it in self.backlog if it.as_recorded == as_recorded]
-        self.backlog = [it for it in self.backlog if it.as_recorded != as_recorded]
+        own = [stale for stale in self.backlog if stale.as_recorded == as_recorded]
+        self.backlog = [stale for stale in self.backlog if stale.as_recorded != as_recorded]
         self.backlog += [
-            it._replace(to_us=min(it.to_us, from_us)) for it in own if it.from_us < from_us
+            stale._replace(to_us=min(stale.to_us, from_us))
+            for stale in own
+            if stale.from_us < from_us
         ]
-        self.postpone(*[Stale(as_recorded, "", to_us, wanted_us)] * (to_us < wanted_us))
+        rest = [Stale(as_recorded, "", to_us, wanted_us)] if to_us < wanted_us else []
+        self.postpone(*rest)
 
     @property
     def wake_us(self) -> int:

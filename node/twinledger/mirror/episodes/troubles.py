@@ -79,7 +79,7 @@ def is_settled(view: View, track: Track, author: str, height: int) -> bool:
         return False
     query = "SELECT detail FROM firings WHERE height = ? AND twin_id = ? AND rule = ? AND failed"
     details = all_rows(view.connection, query, height, track.twin_id, track.rule)
-    return bool(details) and all(_is_judged(condition, it) for (it,) in details)
+    return bool(details) and all(_is_judged(condition, detail) for (detail,) in details)
 
 
 def _note_recall(table: AlarmTable, twin_id: str, rule: str, height: int) -> None:
@@ -99,10 +99,10 @@ def note_stretches(table: AlarmTable, track: Track, from_us: int, to_us: int) ->
     row = next((alarm for alarm in rows if alarm.from_us < to_us and from_us < alarm.to_us), None)
     is_filled = row is not None and _is_filled(table, track, row)
     if last := _last_failing(table, track, *((0, END_US) if is_filled else (from_us, to_us))):
-        it, holds = last
-        period = {"from_us": it.start_us, "to_us": it.to_us, "basis_us": it.basis_us}
-        more = {"reason": it.reason, "holds": holds, "time_us": it.start_us}
-        _open(table, key, it.height, may_go_back=is_filled, **period, **more)
+        episode, holds = last
+        period = {"from_us": episode.start_us, "to_us": episode.to_us, "basis_us": episode.basis_us}
+        more = {"reason": episode.reason, "holds": holds, "time_us": episode.start_us}
+        _open(table, key, episode.height, may_go_back=is_filled, **period, **more)
     elif row:
         verdict = Verdict.UNFOUNDED if is_filled else row.verdict
         table.save([row._replace(holds=False, verdict=verdict)], rows)
@@ -118,7 +118,7 @@ def _last_failing(
         AND height >= ? AND (state = '{State.FAILED}' OR state = '{State.DROPOUT}' AND held_us >= ?)
         ORDER BY height DESC, start_us DESC LIMIT 1"""  # noqa: S608 - only constants are put in
     every = []
-    for layer in (Layer(table.store, track, it) for it in track.layers):
+    for layer in (Layer(table.store, track, as_recorded) for as_recorded in track.layers):
         start_us = min(
             [from_us, *(episode.start_us for episode in layer.episodes(from_us, from_us + 1))]
         )
@@ -129,7 +129,7 @@ def _last_failing(
             (episode, episode.end_us is None and not layer.as_recorded)
             for episode in map(episode_of, rows)
         ]
-    return max(every, key=lambda it: (it[0].height, it[0].start_us), default=None)
+    return max(every, key=lambda entry: (entry[0].height, entry[0].start_us), default=None)
 
 
 def _is_filled(table: AlarmTable, track: Track, row: Alarm) -> bool:
@@ -146,7 +146,7 @@ def _is_filled(table: AlarmTable, track: Track, row: Alarm) -> bool:
         return False
     query = "SELECT DISTINCT detail FROM firings WHERE twin_id = ? AND rule = ? AND failed"
     details = all_rows(table.view.connection, query, track.twin_id, track.rule)
-    is_alone = all(_is_judged(track.inputs.condition, it) for (it,) in details)
+    is_alone = all(_is_judged(track.inputs.condition, detail) for (detail,) in details)
     from_us = min([row.from_us, *(episode.start_us for episode in layer.episodes(*period))])
     return is_alone and not corrections.last_height(table.view, track, from_us, row.to_us)
 

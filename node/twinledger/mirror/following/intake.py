@@ -1,4 +1,4 @@
-"""One stream of blocks from the node into the database, until something fails.
+"""Stores one stream of blocks from the node in the database, until something fails.
 
 It starts from what the database holds and keeps nothing else, so starting again is the cure for
 every failure, a kill included::

@@ -1,4 +1,4 @@
-"""Takes the readings of a mirror's growth."""
+"""Measures a mirror's size, for the metrics of its growth."""
 
 import asyncio
 import shutil

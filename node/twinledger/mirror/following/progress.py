@@ -126,12 +126,12 @@ class TriggerReport:
     """The state of a mirror's triggers at one moment. It counts pairs of a rule and a twin.
 
     Attributes:
-        watched: Those that can become due.
+        watched: The pairs that can become due.
         unchecked: The checks that wait.
-        due: Those that are due.
+        due: The pairs that are due.
         overdue_seconds: For how long the oldest of them has been.
         sent: The triggers since the start in transactions that took effect.
-        in_vain: Those in transactions of which nothing was due any more.
+        in_vain: The triggers in transactions of which nothing was due any more.
         failures: The attempts that failed, without batches that were halved.
         problem: The reason why some rule is late now; None if there is none.
     """

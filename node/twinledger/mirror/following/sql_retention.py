@@ -1,4 +1,4 @@
-"""Keeps the SQL database to the samples that its operator wants there."""
+"""Applies the operator's retention setting to the samples in the SQL database."""
 
 import asyncio
 import logging

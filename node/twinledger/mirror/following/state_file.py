@@ -38,7 +38,9 @@ class StateFile:
     @property
     def height(self) -> int | None:
         """The height of the state; None if there is no whole one."""
-        names = (it.name.removeprefix(self._prefix) for it in self._folder.glob(f"{self._prefix}*"))
+        names = (
+            path.name.removeprefix(self._prefix) for path in self._folder.glob(f"{self._prefix}*")
+        )
         return next((int(name) for name in names if name.isdecimal()), None)
 
     @property

@@ -68,7 +68,11 @@ class StatusFile:
     ) -> None:
         """Writes the report if it has changed, or the file was deleted; raises CONFIG_INVALID."""
         error = progress.error.summary[:_ERROR_LENGTH_MAX] if progress.error else None
-        problems = (it.problem for it in (progress.lake, progress.tables, progress.episodes) if it)
+        problems = (
+            status.problem
+            for status in (progress.lake, progress.tables, progress.episodes)
+            if status
+        )
         briefs = (_brief(problem, 2 * _ERROR_LENGTH_MAX) for problem in problems)
         error = error or " ".join(filter(None, briefs)) or _brief(progress.retention_problem)
         triggers = triggers and replace(triggers, problem=_brief(triggers.problem))
@@ -127,6 +131,6 @@ def _parse(content: bytes) -> Running:
     fields = json.loads(content)
     triggers = fields.pop("triggers", None)
     if outputs := fields.pop("outputs", None):
-        webhooks = tuple(WebhookReport(**each) for each in outputs.pop("webhooks"))
+        webhooks = tuple(WebhookReport(**report) for report in outputs.pop("webhooks"))
         outputs = OutputReport(webhooks, **outputs)
     return Running(**fields, triggers=triggers and TriggerReport(**triggers), outputs=outputs)

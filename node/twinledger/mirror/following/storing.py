@@ -1,4 +1,4 @@
-"""The database's writer for an event loop: it runs in a thread of its own."""
+"""Runs the database's writer in a thread of its own, for callers on an event loop."""
 
 import asyncio
 import queue
@@ -68,7 +68,7 @@ class Store:
         return await asyncio.wrap_future(future)
 
     async def return_samples(self, from_us: int) -> bool:
-        """Brings back some moved samples from a time on; returns False once there are none."""
+        """Brings back a batch of moved samples from a time on; False once there are none."""
         future = self._thread.submit(lambda: self._opened().return_samples(from_us))
         return await asyncio.wrap_future(future)
 

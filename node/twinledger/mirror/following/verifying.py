@@ -1,4 +1,4 @@
-"""Turns a node's messages into blocks, and decides whether to believe them. It does no I/O.
+"""Turns a node's messages into blocks, and verifies them. It does no I/O.
 
 A batch is believed if it continues the mirror's newest block hash by hash, every body has the roots
 of its header, and a proof from genesis puts its last header under a certificate.
@@ -92,7 +92,10 @@ def verified(
         detail = f"its certified block {batch[0].header.height} does not follow the mirror's blocks"
         raise LedgerError(Code.HEAD_CONFLICT, detail)
     members = tuple(member_of(witness) for witness, _ in proven.signers)
-    return [CertifiedBlock(each.header, members, _body(each), _writes(each)) for each in batch]
+    return [
+        CertifiedBlock(received.header, members, _body(received), _writes(received))
+        for received in batch
+    ]
 
 
 def _body(block: Received) -> Body | None:

@@ -48,14 +48,14 @@ class Source:
             view, self.keys[0], where, time_us=time_us, limit=limit, twin_ids=twin_ids
         )
         if len(self.keys) == 1:
-            points = {twin: self.point([each.value]) for twin, each in first.items()}
+            points = {twin: self.point([point.value]) for twin, point in first.items()}
         else:
             second = twins.values_at(view, self.keys[1], time_us=time_us, twin_ids=list(first))
-            points = {t: self.point([first[t].value, each.value]) for t, each in second.items()}
+            points = {t: self.point([first[t].value, point.value]) for t, point in second.items()}
         return {twin: point for twin, point in points.items() if point}
 
     def point(self, values: Sequence[CanonicalValue]) -> Point | None:
-        """Returns the coordinates in the values of its keys, if they are some."""
+        """Returns the coordinates in the values of its keys, if these values are coordinates."""
         x, y, geographic = (*values, self.geographic) if values[1:] else _unpacked(values[0])
         return _point(x, y, self.geographic) if geographic == self.geographic else None
 
@@ -132,7 +132,7 @@ def _unpacked(value: CanonicalValue) -> tuple[CanonicalValue, CanonicalValue, bo
         case {"type": "Point", "coordinates": [longitude, latitude, *_]}:
             return longitude, latitude, may_be
         case dict():
-            fields = {name.lower(): each for name, each in value.items()}
+            fields = {name.lower(): item for name, item in value.items()}
             for pair in _PAIRS:
                 if fields.keys() >= set(pair):
                     return fields[pair[0]], fields[pair[1]], may_be and pair != _PLANE

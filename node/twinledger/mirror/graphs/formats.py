@@ -95,11 +95,11 @@ def graphml(graph: Graph) -> bytes:
             twin.id, model=model, depth=twin.depth, retired=twin.retired, **name_entry(twin.id)
         )
     # The key becomes the edge's id, which must be unique in the whole document.
-    for number, each in enumerate(graph.relationships):
-        attributes = {"name": each.name}
-        if isinstance(each, DescribedRelationship):  # in ASCII, for XML forbids some characters
-            attributes["properties"] = json.dumps(each.to_json()["properties"])
-        network.add_edge(each.source_id, each.target_id, key=number, **attributes)
+    for number, link in enumerate(graph.relationships):
+        attributes = {"name": link.name}
+        if isinstance(link, DescribedRelationship):  # in ASCII, for XML forbids some characters
+            attributes["properties"] = json.dumps(link.to_json()["properties"])
+        network.add_edge(link.source_id, link.target_id, key=number, **attributes)
     content = BytesIO()
     nx.write_graphml_xml(network, content, named_key_ids=True)
     return content.getvalue()

@@ -20,9 +20,9 @@ Link: TypeAlias = tuple[str, str]
 _SWEEPS: Final = 7
 _LANE: Final = 0.15
 _POINTS_MAX: Final = 3_000
-"""Beyond so many twins and lanes, links run straight to their targets."""
+"""Beyond this many twins and lanes, links run straight to their targets."""
 _ROOMY: Final = 4
-"""A picture that is narrower than so many twins gets room for one more."""
+"""A picture that is narrower than this many twins gets room for one more."""
 _ASPECT: Final = 1.4
 """How much wider than high a picture of many separate groups is."""
 
@@ -78,8 +78,8 @@ def layered(layers: Mapping[str, int], links: Iterable[Link]) -> Layered:
             neighbours[first].append(second)
             neighbours[second].append(first)
     rows = defaultdict[int, dict[str, float]](dict)
-    for each, layer in layer_of.items():
-        rows[layer][each] = 1 if each in layers else _LANE
+    for vertex, layer in layer_of.items():
+        rows[layer][vertex] = 1 if vertex in layers else _LANE
     width = max((sum(row.values()) for row in rows.values()), default=1)
     width = max(width, min(width + 1, _ROOMY))
     along = dict.fromkeys(layer_of, width / 2)
@@ -87,16 +87,16 @@ def layered(layers: Mapping[str, int], links: Iterable[Link]) -> Layered:
         sign = -1 if sweep % 2 else 1
         for layer in sorted(rows, reverse=sign < 0):
             wishes = {}
-            for each in rows[layer]:
-                behind = [along[n] for n in neighbours[each] if (layer - layer_of[n]) * sign > 0]
-                wishes[each] = fmean(behind or [along[each]])
+            for vertex in rows[layer]:
+                behind = [along[n] for n in neighbours[vertex] if (layer - layer_of[n]) * sign > 0]
+                wishes[vertex] = fmean(behind or [along[vertex]])
             along.update(_spread(wishes, rows[layer], width))
     left = min(along.values(), default=0)
     top = min(rows, default=0)
     points: dict[str, Point] = {
-        each: (along[each] - left, layer - top) for each, layer in layer_of.items()
+        vertex: (along[vertex] - left, layer - top) for vertex, layer in layer_of.items()
     }
-    routes = {link: [points[each] for each in path] for link, path in paths.items()}
+    routes = {link: [points[vertex] for vertex in path] for link, path in paths.items()}
     return Layered({twin: points[twin] for twin in layers}, routes)
 
 
@@ -105,12 +105,12 @@ def _spread(
 ) -> dict[str, float]:
     """Returns the centres nearest to the wishes at which things fit side by side into a width."""
     ordered = sorted(wishes, key=wishes.__getitem__)
-    ends = accumulate(sizes[each] for each in ordered)
-    packed = {each: end - sizes[each] / 2 for each, end in zip(ordered, ends, strict=True)}
+    ends = accumulate(sizes[vertex] for vertex in ordered)
+    packed = {vertex: end - sizes[vertex] / 2 for vertex, end in zip(ordered, ends, strict=True)}
     # Their shifts from the packed row must never fall from left to right: pool adjacent violators.
     pools: list[tuple[float, int]] = []
-    for each in ordered:
-        total = wishes[each] - packed[each]
+    for vertex in ordered:
+        total = wishes[vertex] - packed[vertex]
         count = 1
         while pools and pools[-1][0] / pools[-1][1] > total / count:
             previous = pools.pop()
@@ -119,7 +119,7 @@ def _spread(
         pools.append((total, count))
     slack = width - sum(sizes.values())
     shifts = [min(max(total / count, 0), slack) for total, count in pools for _ in range(count)]
-    return {each: packed[each] + shift for each, shift in zip(ordered, shifts, strict=True)}
+    return {vertex: packed[vertex] + shift for vertex, shift in zip(ordered, shifts, strict=True)}
 
 
 def radial(twins: Sequence[str], links: Iterable[Link]) -> dict[str, Point]:
@@ -131,7 +131,7 @@ def radial(twins: Sequence[str], links: Iterable[Link]) -> dict[str, Point]:
     pictures = [
         _rings(network, max(sorted(group), key=lambda t: len(network[t]))) for group in groups
     ]
-    sides = [2 * max(math.hypot(*point) for point in each.values()) + 1 for each in pictures]
+    sides = [2 * max(math.hypot(*point) for point in picture.values()) + 1 for picture in pictures]
     width = math.sqrt(_ASPECT * sum(side * side for side in sides))
     points: dict[str, Point] = {}
     left = top = height = 0.0

@@ -152,7 +152,7 @@ class Search:
         return {row[0]: row[1] for row in rows}, {row[0] for row in rows if row[2]}
 
     def retired(self, twin_ids: Sequence[str]) -> set[str]:
-        """Returns those of some twins that were retired at the moment of the question."""
+        """Returns the twins among `twin_ids` that were retired at the moment of the question."""
         return self.fields(twin_ids)[1]
 
     def _is_retired(self, twin_id: Sql) -> Sql:
@@ -177,7 +177,7 @@ class Search:
         return sorted(level)
 
     def leaving(self, level: Sequence[str], direction: Direction) -> Iterator[Edge]:
-        """Yields the visible relationships of some twins, in an order that never varies.
+        """Yields the visible relationships of the twins in `level`, in an order that never varies.
 
         Nothing flows from a predictor to its target, so upstream and downstream that relationship
         counts only if the scope names it.

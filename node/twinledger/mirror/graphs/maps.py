@@ -36,10 +36,10 @@ _EXAMPLES: Final = 100
 _MOMENTS: Final = 8
 _OUTLIERS: Final = 0.05
 _MANY: Final = 200
-"""Among so many values, the share `_OUTLIERS` at each end does not stretch the scale."""
+"""With this many values, the share `_OUTLIERS` at each end does not stretch the scale."""
 _CROWD: Final = 10
 _FAR: Final = 100
-"""Among `_CROWD` positions or more, one is left outside the picture if it lies so many times
+"""Among `_CROWD` positions or more, one is left outside the picture if it lies this many times
 further from the others than they are from each other."""
 _LARGEST: Final = 1e300
 _WHOLE_MAX: Final = 1e15
@@ -157,8 +157,8 @@ def draw(view: View, where: Filter = EVERY_TWIN, first: Sequence[str] = ()) -> M
         tuple(links[:LINES_MAX]),
         {twin: models[twin] for twin in (*dots, *lines)},
         sources,
-        _extent([point for each in (dots, *earlier) for point in each.values()]),
-        any(point != dots[twin] for each in earlier for twin, point in each.items()),
+        _extent([point for by_twin in (dots, *earlier) for point in by_twin.values()]),
+        any(point != dots[twin] for by_twin in earlier for twin, point in by_twin.items()),
         max(0, total - len(dots) - len(lines)),
         cut,
         tuple(sorted(colours, key=lambda quantity: quantity.key)),
@@ -184,8 +184,8 @@ def _placed(
     best: tuple[tuple[Source, ...], dict[str, Point]] = (), {}
     for geographic in (True, False):
         alike = tuple(source for source in sources if source.geographic == geographic)
-        points = (each.read(view, where, DOTS_MAX + 1) for each in reversed(alike))
-        dots = {twin_id: point for each in points for twin_id, point in each.items()}
+        points = (source.read(view, where, DOTS_MAX + 1) for source in reversed(alike))
+        dots = {twin_id: point for by_twin in points for twin_id, point in by_twin.items()}
         if len(dots) > len(best[1]):
             best = alike, dots
     return best
@@ -210,9 +210,9 @@ def _lines(search: Search, dots: Collection[str], models: Mapping[str, str]) -> 
     hubs = {models[twin] for (twin, _), count in own.items() if count > _ENDS}
     hubs |= {models[twin] for twin in one_sided if len(ends[twin]) > _ENDS}
     return {
-        twin: (each[0], each[1])
-        for twin, each in ends.items()
-        if len(each) == _ENDS and not (twin in one_sided and models[twin] in hubs)
+        twin: (own_ends[0], own_ends[1])
+        for twin, own_ends in ends.items()
+        if len(own_ends) == _ENDS and not (twin in one_sided and models[twin] in hubs)
     }
 
 
@@ -228,13 +228,15 @@ def _extent(points: Sequence[Point]) -> tuple[Point, Point]:
 
 
 def _corners(points: Sequence[Point], skipped: int = 0) -> tuple[Point, Point]:
-    """Returns the lower left and the upper right corner, without so many points at each side."""
+    """Returns the lower left and the upper right corner, without `skipped` points at each side."""
     xs, ys = map(sorted, zip(*points, strict=True))
     return (xs[skipped], ys[skipped]), (xs[-1 - skipped], ys[-1 - skipped])
 
 
 def _is_inside(point: Point, corners: tuple[Point, Point]) -> bool:
-    return all(low <= each <= high for each, low, high in zip(point, *corners, strict=True))
+    return all(
+        low <= coordinate <= high for coordinate, low, high in zip(point, *corners, strict=True)
+    )
 
 
 def _moments(span: Span | None) -> list[int]:
@@ -255,7 +257,7 @@ def positions(
         read = partial(source.read, view, EVERY_TWIN, DOTS_MAX, rest)
         points |= read(time_us) if rest else {}
         present = read(None) if rest and time_us is not None and source != sources[-1] else {}
-        rest = [each for each in rest if each not in points and each not in present]
+        rest = [twin_id for twin_id in rest if twin_id not in points and twin_id not in present]
     return points
 
 
@@ -264,7 +266,7 @@ def numbers(
 ) -> dict[str, float]:
     """Returns the numbers that twins had at a key at a time; with a unit, those that convert."""
     measured = _measured(view, key, twin_ids, time_us)
-    figures = {twin: _converted(*each, unit) for twin, each in measured.items()}
+    figures = {twin: _converted(*measurement, unit) for twin, measurement in measured.items()}
     return {twin: figure for twin, figure in figures.items() if figure is not None}
 
 
@@ -300,25 +302,31 @@ def usual_quantity(
     def merit(quantity: Quantity) -> int:
         newest = numbers(view, quantity.key, examples, None)
         earlier = (numbers(view, quantity.key, list(newest), time_us) for time_us in moments)
-        changing = any(each.items() - newest.items() for each in earlier)
+        changing = any(by_twin.items() - newest.items() for by_twin in earlier)
         differing = len(set(newest.values())) > 1
         return len(newest) * (3 if changing else differing)
 
-    ordered = sorted(plan.quantities, key=lambda it: (it.key in watched, it.key), reverse=True)
-    merits = {each: points for each in ordered[:_CANDIDATES_MAX] if (points := merit(each))}
-    return max(merits, key=lambda each: (each.key in watched, merits[each]), default=None)
+    ordered = sorted(
+        plan.quantities, key=lambda quantity: (quantity.key in watched, quantity.key), reverse=True
+    )
+    merits = {
+        quantity: points for quantity in ordered[:_CANDIDATES_MAX] if (points := merit(quantity))
+    }
+    return max(
+        merits, key=lambda quantity: (quantity.key in watched, merits[quantity]), default=None
+    )
 
 
 def scale(view: View, quantity: Quantity, twin_ids: Sequence[str], span: Span | None) -> Scale:
     """Returns a scale for all times, from the values at a few of them and without outliers."""
     measured = [
-        each
+        measurement
         for time_us in (*_moments(span), None)
-        for each in _measured(view, quantity.key, twin_ids, time_us).values()
+        for measurement in _measured(view, quantity.key, twin_ids, time_us).values()
     ]
     used = Counter(unit for _, unit in measured)
     unit = max(sorted(filter(None, used)), key=used.__getitem__, default="")
-    figures = (_converted(*each, unit) for each in measured)
+    figures = (_converted(*measurement, unit) for measurement in measured)
     seen = sorted(min(max(x, -_LARGEST), _LARGEST) for x in figures if x is not None) or [0.0]
     is_whole = not unit and all(x.is_integer() and abs(x) < _WHOLE_MAX for x in seen)
     low, high = _round_ends(seen, is_whole=is_whole)
@@ -327,7 +335,7 @@ def scale(view: View, quantity: Quantity, twin_ids: Sequence[str], span: Span | 
 
 
 def _unit_warnings(used: Collection[str], unit: str) -> Iterator[str]:
-    if others := sorted(each for each in used if conversion(each, unit) is None):
+    if others := sorted(other_unit for other_unit in used if conversion(other_unit, unit) is None):
         named = ", ".join(others[:_UNITS_NAMED_MAX]) + (", …" if others[_UNITS_NAMED_MAX:] else "")
         yield f"Values in {named} are left out: they cannot be converted to {unit}."
     if unit and "" in used:
@@ -335,7 +343,7 @@ def _unit_warnings(used: Collection[str], unit: str) -> Iterator[str]:
 
 
 def _round_ends(seen: Sequence[float], *, is_whole: bool) -> tuple[float, float]:
-    """Returns round numbers below and above nearly all of some ascending ones."""
+    """Returns round numbers below and above nearly all of the ascending numbers `seen`."""
     skipped = int(len(seen) * _OUTLIERS) if len(seen) >= _MANY else 0
     low = seen[skipped]
     high = seen[-1 - skipped]

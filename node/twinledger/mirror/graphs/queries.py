@@ -83,7 +83,7 @@ def impact(view: View, twin_id: str, scope: Scope = _EVERYTHING) -> Graph:
 
 
 def _unsupplied(view: View, scope: Scope, twin_ids: set[str]) -> tuple[set[str], tuple[str, ...]]:
-    """Returns those of some twins that have lost their supply to retirements, and warnings."""
+    """Returns the twins among `twin_ids` that retirements have left unsupplied, and warnings."""
     if not twin_ids:
         return set(), ()
     search = Search(view, Scope(scope.names, twins=TWINS_MAX, time_us=scope.time_us))
@@ -119,7 +119,7 @@ def _unsupplied(view: View, scope: Scope, twin_ids: set[str]) -> tuple[set[str],
 
 
 def _reached(network: _Network, starts: Collection[str]) -> set[str]:
-    """Returns some twins, and all that are downstream of them."""
+    """Returns the twins `starts`, and all twins that are downstream of them."""
     return set[str]().union(*nx.bfs_layers(network, sorted(starts)))
 
 
@@ -312,7 +312,7 @@ def with_properties(view: View, graph: Graph, time_us: int | None) -> Graph:
 def _answer(
     question: Question, twin_id: str | None, search: Search, only: Collection[str] | None = None
 ) -> Graph:
-    """Returns the twins and relationships of a search, or `only` those among some twins."""
+    """Returns the twins and relationships of a search, limited to the twins `only` if given."""
     kept = search.depths if only is None else only
     ids = sorted(kept)
     models, retired = search.fields(ids)

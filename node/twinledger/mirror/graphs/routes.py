@@ -61,7 +61,7 @@ def of_twin(view: View, twin_id: str) -> Route | None:
     if source is None:
         return None
     since_us = [plots.time_of_recent(view, twin_id, key, POSITIONS_MAX) for key in source.keys]
-    from_us = max((each for each in since_us if each is not None), default=None)
+    from_us = max((time_us for time_us in since_us if time_us is not None), default=None)
     # With room for values that share the first time.
     limit = 2 * POSITIONS_MAX
     pages = [samples.page(view, twin_id, key, from_us=from_us, limit=limit) for key in source.keys]

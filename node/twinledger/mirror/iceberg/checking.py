@@ -51,10 +51,10 @@ class TablesCheck:
     """The result of a check.
 
     Attributes:
-        files: Those that have their digests.
-        compared_rows: Those that were also derived again.
+        files: The files that match their digests.
+        compared_rows: The rows that were also derived again.
         uncompared_rows: Private ones whose source is out of reach, or has changed since.
-        erased_files: Those of their files that still have erased samples.
+        erased_files: The files of private rows that still have erased samples.
         waiting_files: The mirror's own private files that are not yet in the lake.
     """
 
@@ -96,7 +96,7 @@ def check_tables(
     link = LakeLink.load(mirror_folder)
     if link:
         check.note_waiting(runs.keys(), mirror_folder, link, heights)
-    for run in (each for each in runs.values() if each[0].first_height in heights):
+    for run in (run for run in runs.values() if run[0].first_height in heights):
         check.private(run, mirror_folder, link)
     check.public([lake_file for lake_file in listed if lake_file.table_name in PUBLIC], heights)
     damaged = [lake_file._replace(damaged=True) for lake_file in check.damaged]
@@ -169,20 +169,25 @@ class _Check:
         if link:
             with private_rows(self._database, mirror_folder, self._names) as rows:
                 if source := rows.sources(run[0].day, {}, link.secret).get(run[0].run):
-                    if not _are_equal((it for each in stored for it in each), rows.rows(source)):
+                    if not _are_equal(
+                        (table for tables in stored for table in tables), rows.rows(source)
+                    ):
                         self._note(run[0], "differs from the mirror's own samples")
                     self.result.compared_rows += count
                     return
         with self._database.reading(None) as connection:
             slots: set[Any] = {
-                slot for each in stored for it in each for slot in it["slot"].unique().to_pylist()
+                slot
+                for tables in stored
+                for table in tables
+                for slot in table["slot"].unique().to_pylist()
             }
             bindings = filter(None, map(partial(find_binding, QuickState(connection)), slots))
             self.result.erased_files += len(run) * any(binding.erased for _, _, binding in bindings)
         self.result.uncompared_rows += count
 
     def public(self, listed: list[LakeFile], heights: range) -> None:
-        """Compares each day's rows of some heights with the blocks, by a keyed sum."""
+        """Compares each day's rows of `heights` with the blocks, by a keyed sum."""
         height = self._state.public_height
         column = pc.field("height")
         for file in listed:

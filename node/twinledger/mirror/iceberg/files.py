@@ -1,4 +1,4 @@
-"""The tables' columns, and their rows as Parquet files and back.
+"""Defines the Iceberg tables' columns, and writes and reads their Parquet files.
 
 In memory a row begins as in `mirror.lake`, with `time_us`. A file has a timestamp `time` instead.
 Labels that are written can be dictionary arrays, which is faster and gives the same columns.
@@ -90,7 +90,7 @@ def _encode(
     options["write_statistics"] = ["twin", "time", "height", "slot"]
     with parquet.ParquetWriter(output, schema, **options) as writer:
         writer.add_key_value_metadata({"twinledger.salt": secrets.token_hex(16)})
-        for group in (each.unify_dictionaries() for each in chain([head], rest)):
+        for group in (table.unify_dictionaries() for table in chain([head], rest)):
             stored = group.rename_columns({"time_us": "time"}).select(schema.names)
             writer.write_table(stored.cast(schema))
             for name, seen in bounds.items():
@@ -175,5 +175,5 @@ def read_group(store: Store, file: LakeFile, number: int, columns: Sequence[str]
 def _group(source: parquet.ParquetFile, number: int, names: Sequence[str]) -> pa.Table:
     stored = ["time" if name == "time_us" else name for name in names]
     table = source.read_row_group(number, stored, use_threads=False)
-    columns = [table[it].cast(pa.int64()) if it == "time" else table[it] for it in stored]
+    columns = [table[name].cast(pa.int64()) if name == "time" else table[name] for name in stored]
     return pa.table(columns, names=list(names))

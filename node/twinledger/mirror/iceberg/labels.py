@@ -1,4 +1,4 @@
-"""Gives public and private rows alike their names, their units and their corrected values."""
+"""Adds names, units and corrected values to public and private rows."""
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
@@ -48,7 +48,7 @@ def labels(
     for number in range(1, max(map(len, eras), default=0)):
         starts, later = zip(*(era[min(number, len(era) - 1)] for era in eras), strict=True)
         has_begun = pc.less(pa.array(starts, pa.int64()).take(coded.indices), moments)
-        choices = (each.dictionary_decode() for each in (spread(later, coded), units))
+        choices = (column.dictionary_decode() for column in (spread(later, coded), units))
         units = pc.if_else(has_begun, *choices).dictionary_encode()
     return [*(spread([name[part] for name in names], coded) for part in (0, 1)), units]
 
@@ -80,7 +80,7 @@ def _eras(
 
 
 def corrected(samples: pa.Table, corrections: pa.Table) -> pa.Table:
-    """Returns samples after some corrections, of which the last one for a sample counts."""
+    """Returns `samples` with `corrections` applied. The last correction of a sample counts."""
     corrections = corrections.filter(pc.is_in(corrections["slot"], pc.unique(samples["slot"])))
     if not len(corrections):
         return samples

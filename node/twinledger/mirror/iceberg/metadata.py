@@ -134,13 +134,13 @@ class Table:
     def own_files(self) -> set[str]:
         """The names of the metadata files that a reader of the newest snapshot needs."""
         listing = (snapshot.manifest_list for snapshot in self._metadata.snapshots[-1:])
-        addresses = [self.address, *listing, *(each.manifest_path for each in self._manifests)]
+        addresses = [self.address, *listing, *(listed.manifest_path for listed in self._manifests)]
         return {self._hint, *map(self._name, filter(None, addresses))}
 
     def data_files(self) -> Iterator[str]:
         """Yields the names of the files that a reader gets, or raises LAKE_DAMAGED."""
-        for each in self._manifests:
-            for entry in each.fetch_manifest_entry(self._files):
+        for old_manifest in self._manifests:
+            for entry in old_manifest.fetch_manifest_entry(self._files):
                 yield self._name(entry.data_file.file_path)
 
     def is_current(self, summary: Mapping[str, str], since_ms: int) -> bool:
@@ -150,7 +150,11 @@ class Table:
             return False
         is_purge = since_ms > snapshots[-1].timestamp_ms
         own = snapshots[-1].summary
-        if is_purge and not snapshots[1:] and any(it.deleted_files_count for it in self._manifests):
+        if (
+            is_purge
+            and not snapshots[1:]
+            and any(listed.deleted_files_count for listed in self._manifests)
+        ):
             return False
         return own is not None and all(own[key] == text for key, text in summary.items())
 
@@ -169,8 +173,10 @@ class Table:
             removed = ()
         self._write_manifests(files, removed, revision)
         listing = _Blob(f"{self._folder}/snap-{revision}")
-        with manifest.write_manifest_list(2, listing, revision, parent, revision, "deflate") as it:
-            it.add_manifests(self._manifests)
+        with manifest.write_manifest_list(
+            2, listing, revision, parent, revision, "deflate"
+        ) as writer:
+            writer.add_manifests(self._manifests)
         figures = {
             "added-data-files": str(sum(file.revision == revision for file in files)),
             "total-data-files": str(len(files)),
@@ -181,11 +187,13 @@ class Table:
         fields = {"parent-snapshot-id": parent, "schema-id": 0, "summary": {**figures, **summary}}
         newest = Snapshot.model_validate({**ids, **fields, "manifest-list": self._put(listing)})
         every = [*self._metadata.snapshots, newest][-_SNAPSHOTS_MAX:]
-        kept = every[sum(each.timestamp_ms < since_ms for each in every[1:]) :]
+        kept = every[sum(snapshot.timestamp_ms < since_ms for snapshot in every[1:]) :]
         changes: dict[str, Any] = {
             "properties": _PROPERTIES | {_PREVIOUS: self.address or ""},
             "snapshots": kept,
-            "snapshot_log": [SnapshotLogEntry.model_validate(each.model_dump()) for each in kept],
+            "snapshot_log": [
+                SnapshotLogEntry.model_validate(snapshot.model_dump()) for snapshot in kept
+            ],
             "refs": {"main": SnapshotRef.model_validate({**ids, "type": "branch"})},
             "current_snapshot_id": revision,
             "last_sequence_number": revision,
@@ -205,7 +213,7 @@ class Table:
             spans[file.day // _MANIFEST_DAYS].append((fate, file))
         for file in removed:
             spans[file.day // _MANIFEST_DAYS].append((status.DELETED, file))
-        known = {each.manifest_path.rpartition("_days")[0]: each for each in self._manifests}
+        known = {listed.manifest_path.rpartition("_days")[0]: listed for listed in self._manifests}
         self._manifests, layout = [], (self._metadata.spec(), self._schema)
         for span, entries in sorted(spans.items()):
             prefix = f"{self._folder}/from_{span * _MANIFEST_DAYS}"

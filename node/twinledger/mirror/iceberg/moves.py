@@ -15,7 +15,7 @@ from twinledger.mirror.database.versions.lookups import query_rows
 from twinledger.mirror.iceberg import stretch_files
 
 LEADING_KEPT = 2
-"""So many of a series' first samples begin no stretch: the explorer's overview reads three."""
+"""This many of a series' first samples begin no stretch: the explorer's overview reads three."""
 _SERIES: Final = """SELECT series_id, twin_id, series FROM series_ids
     WHERE series_id BETWEEN ? AND ? ORDER BY series_id LIMIT 1000"""
 _ROWS: Final = """SELECT series_id, time_us, version, position, type, number, text, json, height

@@ -33,7 +33,7 @@ from twinledger.mirror.lake.manifest import FOLDER_NAME, File, Kind, Manifest, l
 
 _NAMES_MAX: Final = 500_000
 Names = dict[int, tuple[str, str]]
-"""The twins and series of some slots. They hold until a recovery."""
+"""The twin and the series of each slot. They hold until a recovery."""
 
 
 class Source(NamedTuple):
@@ -61,14 +61,14 @@ class PrivateRows:
     def first_days(self, now_us: int) -> dict[str, int]:
         """Returns the first day of each collection that has not expired."""
         ids = self.manifest.run("SELECT collection FROM collections")
-        records = filter(None, (self._collection(each) for (each,) in ids))
+        records = filter(None, (self._collection(collection_id) for (collection_id,) in ids))
         return {record.id: first_kept_day(record.keep_days, now_us) for record in records}
 
     def sources(self, day: int, first_days: dict[str, int], secret: str) -> dict[str, Source]:
         """Returns a day's sources by the names of their runs, which change with their rows."""
         listed = self.manifest.files("kind IN (?, ?) AND day = ?", *[*Kind][:2], day)
-        files = [each for each in listed if day >= first_days.get(each.collection, 0)]
-        changes = sorted(each for each in files if each.kind == Kind.CORRECTIONS)
+        files = [file for file in listed if day >= first_days.get(file.collection, 0)]
+        changes = sorted(file for file in files if file.kind == Kind.CORRECTIONS)
         result = {}
         for file in files:
             near = tuple(
@@ -78,7 +78,7 @@ class PrivateRows:
                 and change.first_slot >> SERIES_SHIFT <= file.last_slot >> SERIES_SHIFT
             )
             # Keyed, because SQL users could test a guess against a checksum.
-            identity = repr([(each.name, each.checksums) for each in (file, *near)]).encode()
+            identity = repr([(listed.name, listed.checksums) for listed in (file, *near)]).encode()
             result[hmac.digest(secret.encode(), identity, "sha256")[:16].hex()] = Source(file, near)
         return result
 
@@ -86,7 +86,9 @@ class PrivateRows:
         """Yields the rows of a source's run."""
         file = source.file
         changes = self._changes(source)
-        author = cache(lambda it: " ".join(self.manifest.entry(file.at, it).origin.authors))
+        author = cache(
+            lambda segment: " ".join(self.manifest.entry(file.at, segment).origin.authors)
+        )
         for group in self._read(file):
             is_sample = file.kind == Kind.SAMPLES
             rows = group if is_sample else group.filter(pc.is_valid(group["target_slot"]))
@@ -108,7 +110,9 @@ class PrivateRows:
         file = source.file
         is_near = (target >= file.first_slot) & (target <= file.last_slot)
         tables = [
-            it.filter(is_near) for correction in source.corrections for it in self._read(correction)
+            table.filter(is_near)
+            for correction in source.corrections
+            for table in self._read(correction)
         ]
         order: Any = [(name, "ascending") for name in ("slot", "segment", "position")]
         return _of_targets(pa.concat_tables(tables).sort_by(order)) if tables else None
@@ -135,7 +139,9 @@ class PrivateRows:
 def _of_targets(corrections: pa.Table) -> pa.Table:
     """Returns corrections under the addresses of their samples."""
     names = [name for name in corrections.column_names if not name.startswith("target_")]
-    taken = [f"target_{it}" if it in ("slot", "segment", "position") else it for it in names]
+    taken = [
+        f"target_{name}" if name in ("slot", "segment", "position") else name for name in names
+    ]
     return corrections.select(taken).rename_columns(names)
 
 
@@ -143,8 +149,12 @@ def _of_targets(corrections: pa.Table) -> pa.Table:
 def private_rows(database: Database, mirror_folder: Path, names: Names) -> Iterator[PrivateRows]:
     """Yields a snapshot, or raises MIRROR_NOT_READY while the state does not reach that far."""
     folder = mirror_folder / FOLDER_NAME
-    with lake_errors(folder), closing(Manifest(folder)) as manifest, database.reading(None) as it:
-        if read_position(it).height is None or not is_on_chain(it, manifest.head):
+    with (
+        lake_errors(folder),
+        closing(Manifest(folder)) as manifest,
+        database.reading(None) as connection,
+    ):
+        if read_position(connection).height is None or not is_on_chain(connection, manifest.head):
             detail = "its private samples are not yet compared with its blocks"
             raise LedgerError(Code.MIRROR_NOT_READY, detail)
-        yield PrivateRows(manifest, it, names)
+        yield PrivateRows(manifest, connection, names)

@@ -36,7 +36,11 @@ _CORRECTIONS: Final = select(
 
 
 def recorded(connection: Connection, heights: range) -> tuple[pa.Table, range]:
-    """Returns the samples of the first of some blocks as recorded, and the heights left."""
+    """Reads one batch of blocks from the start of `heights`.
+
+    Returns:
+        The samples of these blocks, without any correction, and the heights still to be read.
+    """
     block, stored = schema.blocks.c, schema.transactions.c
     query = select(block.header).where(block.height.between(heights.start, heights.stop - 1))
     query = query.where(block.samples > 0).order_by(block.height).limit(_BLOCKS_AT_ONCE)
@@ -46,43 +50,56 @@ def recorded(connection: Connection, heights: range) -> tuple[pa.Table, range]:
     left = heights[len(heights) :]
     for count, header in enumerate(map(BlockHeader.decode, connection.scalars(query).all()), 1):
         pairs = connection.execute(bodies.where(stored.height == header.height)).all()
-        body = Body(tuple(pair[0] for pair in pairs), tuple(pair[1] for pair in pairs))
+        body = Body(tuple(signed for signed, _ in pairs), tuple(receipt for _, receipt in pairs))
         history.add(CertifiedBlock(header, (), body, None))
         size += sum(map(len, body.transactions))
         is_full = len(history.samples) >= _ROWS_AT_ONCE or size >= _BYTES_AT_ONCE
         if is_full or count == _BLOCKS_AT_ONCE:
             left = range(header.height + 1, heights.stop)
             break
-    keys = list({row[:2] for row in history.samples})
-    ids = {row[:2]: row[2] for row in bulk.rows_by_key(connection, schema.series_ids, keys)}
-    authors = {row[:2]: row[6] for row in history.updates}
+    keys = list({(twin_id, series) for twin_id, series, *_ in history.samples})
+    id_rows = bulk.rows_by_key(connection, schema.series_ids, keys)
+    ids = {(twin_id, series): series_id for twin_id, series, series_id, *_ in id_rows}
+    authors = {
+        (twin_id, version): names
+        for twin_id, version, _kind, _height, _transaction, _operation, names, *_ in history.updates
+    }
     rows = [
-        (ids[row[:2]], *row[2:5], row[-1], *row[5:-1], authors[row[0], row[3]], None)
-        for row in history.samples
+        (
+            ids[twin_id, series],
+            time_us,
+            version,
+            position,
+            height,
+            *value,
+            authors[twin_id, version],
+            None,
+        )
+        for twin_id, series, time_us, version, position, *value, height in history.samples
     ]
     return _table(connection, SAMPLES, rows, {slot: name for name, slot in ids.items()}), left
 
 
 def corrected_slots(connection: Connection, heights: range) -> list[tuple[int, int]]:
-    """Returns the days and slots that some blocks correct."""
+    """Returns the days and slots that the blocks in `heights` correct."""
     query = _CORRECTIONS.with_only_columns(_OLD.time_us // DAY_US, _OLD.series_id).distinct()
     query = query.where(_NEW.height.between(heights.start, heights.stop - 1))
     return [(day, slot) for day, slot in connection.execute(query)]
 
 
 def corrections(connection: Connection, heights: range, day: int | None) -> Iterator[pa.Table]:
-    """Yields the corrections that some blocks have made, of one day's samples or of all."""
+    """Yields the corrections made by the blocks in `heights`, of one day's samples or of all."""
     period = () if day is None else [_OLD.time_us.between(day * DAY_US, (day + 1) * DAY_US - 1)]
     return _corrections(connection, heights, *period)
 
 
 def at_height(connection: Connection, samples: pa.Table, height: int) -> pa.Table:
-    """Returns samples with the corrections up to a height. They may have some of those already."""
+    """Returns `samples` with all corrections up to a height, even if a few are already applied."""
     if len(samples):
         slots, times = (pc.min_max(samples[name]).as_py().values() for name in ("slot", "time_us"))
         near = _OLD.series_id.between(*slots), _OLD.time_us.between(*times)
-        for some in _corrections(connection, range(height + 1), *near):
-            samples = corrected(samples, some)
+        for batch in _corrections(connection, range(height + 1), *near):
+            samples = corrected(samples, batch)
     return samples
 
 
@@ -90,12 +107,24 @@ def _corrections(connection: Connection, heights: range, *conditions: Any) -> It
     within = _OLD.corrected_height.between(heights.start, heights.stop - 1)
     query = _CORRECTIONS.where(within, *conditions).order_by(*schema.replaced_samples.primary_key)
     every = chain.from_iterable(streamed(connection, query))
-    while some := list(islice(every, _ROWS_AT_ONCE // 10)):
-        rows = [
-            (*it[:5], *(NO_VALUE if it.withdrawn else sample_columns(value_of(it.json))), *it[8:])
-            for it in some
-        ]
-        yield _table(connection, CORRECTIONS, rows, {it[0]: (it.twin_id, it.series) for it in some})
+    while batch := list(islice(every, _ROWS_AT_ONCE // 10)):
+        names = {row.series_id: (row.twin_id, row.series) for row in batch}
+        yield _table(connection, CORRECTIONS, [_correction_row(row) for row in batch], names)
+
+
+def _correction_row(row: Any) -> tuple[Any, ...]:
+    """Converts a result of `_CORRECTIONS` to a row of `CORRECTIONS`, without the labels."""
+    sample = row.series_id, row.time_us, row.version, row.position
+    value = NO_VALUE if row.withdrawn else sample_columns(value_of(row.json))
+    return (
+        *sample,
+        row.corrected_height,
+        *value,
+        row.authors,
+        row.withdrawn,
+        row.old_json,
+        row.reason,
+    )
 
 
 def _table(
@@ -106,6 +135,8 @@ def _table(
         return layout.empty_table()
     columns = list[Any](zip(*rows, strict=True))
     at = layout.names.index("twin")
-    slots, versions = (pa.chunked_array([columns[each]], pa.int64()) for each in (0, 2))
+    slot_column, _time_column, version_column, *_ = columns
+    slots = pa.chunked_array([slot_column], pa.int64())
+    versions = pa.chunked_array([version_column], pa.int64())
     columns[at:at] = labels(connection, slots, names.__getitem__, "version", versions)
     return pa.table(columns, schema=layout)

@@ -73,7 +73,7 @@ class Bucket:
         """See `Store`."""
         with self._errors("listing"):
             listed = self._listed("list_objects_v2", folder, "Contents")
-            return {name: each["Size"] for name, each in listed}
+            return {name: entry["Size"] for name, entry in listed}
 
     def delete(self, folder: str, is_unwanted: Callable[[str], bool]) -> None:
         """See `Store`."""
@@ -84,9 +84,9 @@ class Bucket:
         if self._has_seen_version:
             with self._errors("deleting versions"):
                 listed = self._listed("list_object_versions", folder, "Versions", "DeleteMarkers")
-                for name, each in list(listed):
-                    if is_unwanted(name) or not each["IsLatest"] or "Size" not in each:
-                        self._client.delete_object(**self._at(name), VersionId=each["VersionId"])
+                for name, entry in list(listed):
+                    if is_unwanted(name) or not entry["IsLatest"] or "Size" not in entry:
+                        self._client.delete_object(**self._at(name), VersionId=entry["VersionId"])
 
     def keeps_versions(self) -> bool:
         """See `Store`. If it may not ask, the answers to its writes tell."""
@@ -105,9 +105,9 @@ class Bucket:
     def _listed(self, call: str, folder: str, *kinds: str) -> Iterator[tuple[str, Any]]:
         paginator = self._client.get_paginator(call)
         for page in paginator.paginate(Bucket=self._bucket, Prefix=f"{self._prefix}{folder}/"):
-            for each in (each for kind in kinds for each in page.get(kind, ())):
-                if not each["Key"].endswith("/"):  # some servers list their empty folders
-                    yield each["Key"].removeprefix(self._prefix), each
+            for entry in (item for kind in kinds for item in page.get(kind, ())):
+                if not entry["Key"].endswith("/"):  # some servers list their empty folders
+                    yield entry["Key"].removeprefix(self._prefix), entry
 
     @contextmanager
     def _errors(self, action: str, *harmless: str) -> Iterator[None]:

@@ -37,7 +37,7 @@ class Store(Protocol):
         """Returns the size of every object in a folder, at any depth."""
 
     def delete(self, folder: str, is_unwanted: Callable[[str], bool]) -> None:
-        """Deletes some objects of a folder, and every earlier version of any."""
+        """Deletes the unwanted objects of a folder, and every earlier version of any."""
 
     def keeps_versions(self) -> bool:
         """Returns whether it keeps what is deleted or overwritten in the usual manner."""
@@ -114,15 +114,15 @@ class Folder:
         """See `Store`."""
         sizes: dict[str, int] = {}
         with self._errors(), suppress(FileNotFoundError), os.scandir(self._path / folder) as listed:
-            for each in listed:
-                if each.is_symlink():
-                    detail = f"{each.path} is a link, behind which nothing could be erased"
+            for entry in listed:
+                if entry.is_symlink():
+                    detail = f"{entry.path} is a link, behind which nothing could be erased"
                     raise LedgerError(Code.LAKE_UNAVAILABLE, detail)
-                if paths.is_dir(Path(each)):
-                    sizes |= self.sizes(f"{folder}/{each.name}")
+                if paths.is_dir(Path(entry)):
+                    sizes |= self.sizes(f"{folder}/{entry.name}")
                 else:
                     with suppress(FileNotFoundError):
-                        sizes[f"{folder}/{each.name}"] = each.stat().st_size
+                        sizes[f"{folder}/{entry.name}"] = entry.stat().st_size
         return sizes
 
     def delete(self, folder: str, is_unwanted: Callable[[str], bool]) -> None:

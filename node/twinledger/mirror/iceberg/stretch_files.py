@@ -1,4 +1,4 @@
-"""Reads the samples of `stretches` from the lake: all of them, or it raises."""
+"""Reads the samples of `stretches` from the lake, and raises if any is missing."""
 
 from collections import deque
 from collections.abc import Hashable, Iterable, Iterator, Sequence
@@ -46,7 +46,7 @@ _COLUMNS: Final = (
     "json",
     "height",
 )
-"""Those of `sample_rows`."""
+"""The columns of `sample_rows`."""
 
 _threads: Final = ThreadPoolExecutor(2 * _AHEAD, thread_name_prefix="lake-reader")
 _overdue: Final = dict[str, Future[Any]]()
@@ -116,7 +116,9 @@ def figures_of(part: pa.Table, period: tuple[int, int], height: int) -> Values:
     heights = part["height"].to_numpy()
     counts = (times_us >= period[0]) & (times_us < period[1]) & (heights <= height)
     numbers = part["number"].filter(counts)
-    return len(numbers), *(each(numbers).as_py() for each in (pc.count, pc.sum, pc.min, pc.max))
+    return len(numbers), *(
+        aggregate(numbers).as_py() for aggregate in (pc.count, pc.sum, pc.min, pc.max)
+    )
 
 
 def damaged(day_us: int, problem: str) -> LedgerError:

@@ -27,8 +27,10 @@ def check_lake(database: Database, folder: Path, *, repairs: bool = False) -> li
             files = [file for file in files if manifest.files("id = ?", file.id)]
         if repairs and (files or days):
             with closing(Manifest(folder, writes=True)) as manifest, manifest.transaction():
-                for each in files:
-                    manifest.run("DELETE FROM files WHERE run = ? AND last_day > day", each.run)
+                for wrong_file in files:
+                    manifest.run(
+                        "DELETE FROM files WHERE run = ? AND last_day > day", wrong_file.run
+                    )
                 for at in [*days, *(file.at for file in files if file.day == file.last_day)]:
                     manifest.set_day(at, digest=b"")
     return [Finding(FOLDER_NAME, file.name, "is not as it was written") for file in files] + [

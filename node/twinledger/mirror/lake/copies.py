@@ -1,4 +1,4 @@
-"""The files by which a lake's writer knows how far Iceberg tables and episodes are erased."""
+"""Files that tell the lake's writer how far Iceberg tables and episodes have applied erasures."""
 
 import json
 import secrets

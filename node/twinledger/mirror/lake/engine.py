@@ -26,7 +26,7 @@ _SETTINGS: Final[dict[str, Any]] = {
 @cache
 def missing_library() -> str | None:
     """Returns a library that a lake needs and that is not installed, as with `mirror-core`."""
-    return next((each for each in ("duckdb", "pyarrow") if find_spec(each) is None), None)
+    return next((package for package in ("duckdb", "pyarrow") if find_spec(package) is None), None)
 
 
 class Engine:

@@ -175,7 +175,7 @@ class Loan(NamedTuple):
     last_segment: int
 
     def source(self, seals: Sequence[Seal]) -> Seal | None:
-        """Returns its seal, if that is among some."""
+        """Returns its seal, if that is among `seals`."""
         same = (
             seal for seal in seals if seal.number == self.seal and self.root in (seal.root, b"")
         )
@@ -318,7 +318,7 @@ class Manifest:
         return DayRow(*rows[0][2:]) if rows else DayRow()
 
     def set_day(self, at: DayId, **fields: object) -> None:
-        """Changes some fields of a `DayRow`."""
+        """Changes the given fields of a `DayRow`."""
         names = ", ".join(f"{name} = ?" for name in fields)
         self.run(f"UPDATE days SET {names} WHERE {OF_DAY}", *fields.values(), *at)
 

@@ -26,13 +26,13 @@ class LakeReport:
 
     Attributes:
         height: Each segment up to this block is taken in, or known to be missing.
-        samples: Those in its files, before corrections.
+        samples: The samples in the lake's files, before corrections.
         size_bytes: The size of these files.
-        waiting_segments: Those that it knows of, and has yet to fetch.
-        missing_segments: Those of which its node could not give all.
-        refused_segments: Those of which some part does not count.
+        waiting_segments: The segments that the lake knows of, and has yet to fetch.
+        missing_segments: The segments of which the node could not give all.
+        refused_segments: The segments of which a part does not count.
         unsealed_days: The past days of collections with a segment that no seal covers.
-        disputed_days: Those whose newest seal is disputed.
+        disputed_days: The days whose newest seal is disputed.
         series_to_erase: The bindings that it hides, and that files may still have.
         problem: The reason why some of its work waits, or None.
     """

@@ -1,4 +1,4 @@
-"""The lake as queries use it.
+"""A snapshot of the lake, through which queries read private samples, corrections and totals.
 
     with lake.snapshot(connection, now_us) as snapshot:
         snapshot.rows(f"SELECT slot, avg(number) FROM {snapshot.samples(slots)} GROUP BY slot")
@@ -102,7 +102,7 @@ class Snapshot:
             return list(cursor.execute(query, parameters).fetchall())
 
     def rows_of_files(self, query: str) -> list[Any]:
-        """Does the same for a query that has no rows without a file, and is quick in that case."""
+        """Returns the `rows` of a query over files, or at once none if the query names no file."""
         return self.rows(query) if "read_parquet" in query else []
 
     def samples(
@@ -143,7 +143,7 @@ class Snapshot:
         after_height: int = 0,
         height: int = INT_MAX,
     ) -> str:
-        """Returns the corrections of the samples in some slots and a period.
+        """Returns the corrections of the samples in `slots` and a period.
 
         The first nine columns are as in `samples`, for the correction and its new value. Then come
         withdrawn, old_json, reason, and the sample's target_slot, target_segment, target_position
@@ -157,7 +157,7 @@ class Snapshot:
         return self._scan(Kind.CORRECTIONS, files, None, condition)
 
     def totals(self, slots: Slots, first_day: int = 0, last_day: int = INT_MAX) -> str:
-        """Returns a row for each slot with samples in some whole days, without reading those.
+        """Returns a row for each slot with samples in a range of days, without reading the samples.
 
         The first nine columns are its latest sample's. Then come first_us, samples, numbers, min,
         max and sum. Corrections are applied.
@@ -173,11 +173,13 @@ class Snapshot:
         )
 
     def days(self, slots: Sequence[int], from_us: int, to_us: int) -> range:
-        """Returns the days of a period, from the first to the last that may have some slots."""
+        """Returns the days of a period, from the first to the last that may have any of `slots`."""
         query = """SELECT day FROM files WHERE kind = ? AND day BETWEEN ? AND ?
             AND last_slot >= ? AND first_slot <= ? ORDER BY day {} LIMIT 1"""
         near = Kind.SAMPLES, from_us // DAY_US, (to_us - 1) // DAY_US, min(slots), max(slots)
-        first, last = (self._manifest.value(query.format(it), *near) for it in ("ASC", "DESC"))
+        first, last = (
+            self._manifest.value(query.format(direction), *near) for direction in ("ASC", "DESC")
+        )
         return range(0) if first is None else range(first, last + 1)
 
     def origin(self, slot: int, time_us: int, segment: int) -> Origin:
@@ -236,15 +238,15 @@ class Snapshot:
         ):
             refuse_when_late(self._connection)
             day = row[1]
-            it = _omission(row[2:])
-            is_near = _meets(wanted, it.first_key & ~PART_MASK, it.last_key)
-            if is_near and it.hours & _hours(day, from_us, to_us):
-                result.append((day, it))
+            omission = _omission(row[2:])
+            is_near = _meets(wanted, omission.first_key & ~PART_MASK, omission.last_key)
+            if is_near and omission.hours & _hours(day, from_us, to_us):
+                result.append((day, omission))
                 if len(result) == _LISTED_MAX:
                     query = f"""SELECT day, max(segment), author, code, min(first_key),
                         max(last_key), {ALL_HOURS} {near} GROUP BY day, author, code"""
                     rest = self._manifest.run(query, collection, day, days[1])
-                    return result + [(each[0], _omission(each[1:])) for each in rest]
+                    return result + [(row[0], _omission(row[1:])) for row in rest]
         return result
 
     def doubts(self, collection: str, from_us: int = 0, to_us: int = INT_MAX) -> Iterator[Gap]:
@@ -287,7 +289,7 @@ class Snapshot:
         return {height for (height,) in self._manifest.run(query, after_version)}
 
     def irregular_days(self, after_version: int, heights: range) -> set[tuple[str, int]]:
-        """Returns the collections and days that have changed other than by some blocks' samples.
+        """Returns the collections and days that changed other than by the samples of `heights`.
 
         Either an earlier block's segment came after a version, or one of theirs is missing.
         """
@@ -307,12 +309,13 @@ class Snapshot:
         return self._database_height is None or self.height < self._database_height
 
     def _require_held(self, slots: list[int]) -> None:
-        """Raises if a block that the database's snapshot lacks has taken one of some slots away."""
+        """Raises if a block that the database's snapshot lacks has taken one of `slots` away."""
         if self._block_height > (self._database_height or 0):
             query = """SELECT slot FROM hidden WHERE slot BETWEEN ? AND ?
                 AND collection IN (SELECT collection FROM collections)"""
             if any(
-                _meets(slots, it, it) for (it,) in self._manifest.run(query, slots[0], slots[-1])
+                _meets(slots, slot, slot)
+                for (slot,) in self._manifest.run(query, slots[0], slots[-1])
             ):
                 raise LedgerError(Code.MIRROR_NOT_READY, "a series was erased during this query")
 
@@ -354,7 +357,7 @@ class Snapshot:
             refuse_when_late(self._connection)
             require_intact(self._manifest.folder, *part)
             self._scanned.add(part)
-        collections = {each.collection for each in files}
+        collections = {file.collection for file in files}
         if hidden := sorted(
             slot for collection in collections for slot in self._hidden_in(collection)
         ):
@@ -430,8 +433,10 @@ class Lake:
 
 
 def _omission(row: Sequence[Any]) -> Omission:
-    it = Omission(*row)
-    return it._replace(hours=it.hours & ALL_HOURS, code=MISSING if it.code == UNDONE else it.code)
+    omission = Omission(*row)
+    return omission._replace(
+        hours=omission.hours & ALL_HOURS, code=MISSING if omission.code == UNDONE else omission.code
+    )
 
 
 def _ascending(slots: Slots) -> list[int] | None:

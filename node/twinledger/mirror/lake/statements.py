@@ -30,7 +30,7 @@ def quoted(text: object) -> str:
 
 
 def among(column: str, numbers: Sequence[int]) -> str:
-    """Returns the condition that a column has one of some ascending numbers."""
+    """Returns the condition that a column has one of the ascending `numbers`."""
     if not numbers:
         return "false"
     listed = ",".join(map("{:d}".format, numbers))
@@ -40,7 +40,7 @@ def among(column: str, numbers: Sequence[int]) -> str:
 
 
 def scan(folder: Path, kind: Kind, files: Iterable[File], condition: str = "true") -> str:
-    """Returns the rows of some files that meet a condition."""
+    """Returns the rows of `files` that meet a condition."""
     literal = glob.escape(str(folder))
     if paths := ",".join(quoted(f"{literal}/{file.name}") for file in files):
         return f"(FROM read_parquet([{paths}], hive_partitioning = false) WHERE {condition})"
@@ -65,7 +65,7 @@ def corrected(samples: str, corrections: str | None) -> str:
 
 
 def summed(totals: str, samples: str) -> str:
-    """Returns one row of totals for each slot, over some totals and further samples."""
+    """Returns one row of totals for each slot, over `totals` and further `samples`."""
     latest = ", ".join(
         f'arg_max_null({name}, recency) AS "{name}"' for name in [*COLUMNS[Kind.SAMPLES]][2:]
     )
@@ -84,7 +84,7 @@ def summed(totals: str, samples: str) -> str:
 def widest(totals: Iterable[File]) -> list[File]:
     """Returns the fewest files of totals that cover the same days, each once."""
     chosen: list[File] = []
-    for file in sorted(totals, key=lambda it: (it.collection, it.day, -it.last_day)):
+    for file in sorted(totals, key=lambda file: (file.collection, file.day, -file.last_day)):
         last = chosen[-1] if chosen and chosen[-1].collection == file.collection else None
         if last is None or file.day > last.last_day or file.run == last.run:
             chosen.append(file)

@@ -1,4 +1,4 @@
-"""The mirror's tables as the chain from which the node's own builders make claims.
+"""Reads blocks and states from the mirror's tables, for the node's own builders of claims.
 
 No value gets a proof before the tree of its height has the root in that block's header. So a
 damaged table gives an error, and never a wrong claim. No rights apply here.
@@ -171,9 +171,9 @@ class ArchiveChain:
 
     def _range_of(self, height: int) -> range:
         self._require_sizes(height, height + 1)
-        for each in self._covered:
-            if height in each:
-                return each
+        for heights in self._covered:
+            if height in heights:
+                return heights
         raise uncovered(self._view, height)
 
     # Headers and their tree.

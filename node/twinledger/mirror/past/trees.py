@@ -89,7 +89,7 @@ class Trees:
         return self._last_state[1]
 
     def _keys_since(self, base: Base, derivation: Derivation) -> Iterator[bytes]:
-        """Yields the unlisted keys that may differ from a stored tree; some more than once."""
+        """Yields the unlisted keys that may differ from a stored tree; a key may repeat."""
         connection, height = self._connection, derivation.height
         keys = set(in_state_tree(derivation.settled))
         if base.height not in self._listed:

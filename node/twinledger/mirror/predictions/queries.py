@@ -47,12 +47,12 @@ from twinledger.mirror.reading.view import Budget, View
 PREDICTORS_MAX: Final = 100
 PREDICTIONS_MAX: Final = 500
 POINTS_MAX: Final = 50_000
-"""Older predictions are left out once the newer ones have so many points."""
+"""Older predictions are left out once the newer ones have this many points."""
 SAMPLES_MAX: Final = 200_000
 """The most samples that one query reads as outcomes; it reads as many to check inputs."""
 INPUTS_MAX: Final = 1_000
 _PRIVATE_INPUT_COST: Final = 9
-"""A query to the lake takes as long as so many further inputs."""
+"""A query to the lake takes as long as this many further inputs."""
 EVENTS_MAX: Final = 200
 
 _KEY: Final = f"reported/{form.PROPERTY}"

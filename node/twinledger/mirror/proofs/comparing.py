@@ -161,7 +161,7 @@ def transactions_of(view: View, height: int) -> Sequence[Row[Any]]:
 def proven_leaf(twin_id: str, leaf: claims.DisclosedLeaf) -> Leaf:
     """Returns a proof's leaf in the form that can be compared."""
     content = state_kinds.twin_content(twin_id, [(leaf.key, leaf.record)])
-    (part,) = (each for parts in content.values() for each in parts)
+    (part,) = (part for parts in content.values() for part in parts)
     if isinstance(part, Series):
         return Leaf(encode(part.value), part.origin, (part.count, part.earliest_us, part.latest_us))
     if isinstance(part, Relationship):
@@ -228,7 +228,7 @@ def version_of(view: View, twin_id: str, key: str) -> int | None:
         corrected = sample_values.corrected_version(view, rows.table)
         versions = rows.of(twin_id, func.coalesce(corrected, rows.table.c.version))
         version: int | None = view.scalar(
-            versions.order_by(*(each.desc() for each in rows.order())).limit(1)
+            versions.order_by(*(column.desc() for column in rows.order())).limit(1)
         )
         return version
     changes = select(schema.changes).filter_by(twin_id=twin_id, key=key)
@@ -300,8 +300,8 @@ def require_derived(view: View, update: TwinUpdate) -> None:
         )
         stored = [(row.time_us, values.sample_of(row.number, row.json)) for row in rows]
         agrees = len(stored) == len(samples) and all(
-            one[0] == other[0] and same(one[1], other[1])
-            for one, other in zip(samples, stored, strict=True)
+            sample[0] == other[0] and same(sample[1], other[1])
+            for sample, other in zip(samples, stored, strict=True)
         )
         require_equal(True, agrees, f"the samples of {series} in {subject}")
 
@@ -373,7 +373,7 @@ def stored_totals(view: View, keys: Sequence[TotalsKey]) -> list[Totals]:
 def _combined(rows: Sequence[Sequence[Any]]) -> list[Any]:
     """Returns the count, numbers, sum, min and max of several such rows."""
     *added, minima, maxima = (
-        [it for it in each if it is not None] for each in zip(*rows, strict=True)
+        [value for value in column if value is not None] for column in zip(*rows, strict=True)
     )
     return [*map(sum, added), min(minima, default=None), max(maxima, default=None)]
 
@@ -383,7 +383,7 @@ def require_figures(totals: Totals, row: Sequence[Any], subject: str) -> None:
     count, numbers, total, least, greatest = row
     largest = max(abs(totals.min or 0), abs(totals.max or 0)) * totals.numbers
     adds_up = math.isclose(total or 0, totals.sum, abs_tol=largest * _SUM_TOLERANCE)
-    extremes = [None if each is None else float(each) for each in (totals.min, totals.max)]
+    extremes = [None if extreme is None else float(extreme) for extreme in (totals.min, totals.max)]
     stored = (count or 0, numbers or 0, least, greatest, adds_up)
     require_equal((totals.count, totals.numbers, *extremes, True), stored, subject)
 
@@ -434,10 +434,10 @@ def require_twin(view: View, claim: claims.TwinClaim, keys: Collection[bytes]) -
 
 def _require_contents(view: View, twin: TwinDetail, leaves: Sequence[claims.DisclosedLeaf]) -> None:
     records = state_kinds.twin_content(twin.id, [(leaf.key, leaf.record) for leaf in leaves])
-    proven = {each.path: each for each in records[state_kinds.CONTENT.plural]}
+    proven = {record.path: record for record in records[state_kinds.CONTENT.plural]}
     subject = f"the private values and files of {twin.id}"
     if not view.is_past:
-        require_equal(proven, {each.path: each for each in twin.contents}, subject)
+        require_equal(proven, {content.path: content for content in twin.contents}, subject)
         for series in records.get("private_series", ()):
             stored = find_private_series(view.state, twin.id, series.name)
             require_equal(series, stored, f"the private series of {twin.id}")

@@ -1,4 +1,4 @@
-"""Proves an answer that a principal already has: the proof itself must say what that answer says.
+"""Proves an answer that a principal already has, by checking that a proof says the same.
 
 `proving` compares a proof with the tables as they are at that moment, and with some of their rows.
 The answer may have come from other rows, or from tables that were changed and then changed back.
@@ -113,7 +113,11 @@ def _gap_in_series(series: ProvenSeries, value: Value) -> str:
         for change in correction.changes:
             sources.append((change.time_us, change.old, None))
             sources += [] if change.withdrawn else [(change.time_us, change.new, correction.origin)]
-    origins = [by for us, it, by in sources if us == value.time_us and same(it, value.value)]
+    origins = [
+        by
+        for us, source_value, by in sources
+        if us == value.time_us and same(source_value, value.value)
+    ]
     if origins and any(gap.kind is GapKind.DISPUTED for gap in series.gaps):
         return "that the members agree: the seal of its day is disputed"
     if origins and series.gaps:
@@ -137,7 +141,7 @@ def private_totals(view: View, series: ProvenSeries, *, hourly: bool) -> SeriesT
     if any(gap.kind is GapKind.MISSING for gap in (*own.gaps, *series.gaps)):
         own = replace(own, periods=series.hours, warnings=gaps.warnings(series.gaps))
     else:  # both have the same segments
-        figures = [getattr(own.totals, each) for each in ("count", "numbers", "sum", "min", "max")]
+        figures = [getattr(own.totals, name) for name in ("count", "numbers", "sum", "min", "max")]
         comparing.require_figures(proven, figures, f"the totals of {name} of {series.twin_id}")
     return replace(own, totals=proven, gaps=series.gaps)
 

@@ -168,7 +168,7 @@ class PrivateSummary:
     """A private series, which is also among the twin's `series` if you get its last sample.
 
     Attributes:
-        readers: Those who may read its newest period now.
+        readers: The readers who may read its newest period now.
         keep_days: How long a day of that period is kept; 0 is for ever.
         erased: Whether that period was erased.
         readable: Whether this mirror gives you that period.
@@ -227,7 +227,7 @@ class Link:
     properties: Mapping[str, CanonicalValue] | None = field(default_factory=dict, hash=False)
 
     def to_json(self) -> Any:
-        """Returns its JSON form, which has `properties` only if there are some."""
+        """Returns its JSON form, which has `properties` only if there are any."""
         if self.properties == {}:
             return record_to_json(self, without=["properties"])
         return record_to_json(
@@ -298,7 +298,7 @@ class TwinDetail:
 
 @dataclass(frozen=True, slots=True)
 class Span:
-    """The first and the last effective time of some values, both included."""
+    """The first and the last effective time of a set of values, both included."""
 
     earliest_us: int
     latest_us: int
@@ -362,7 +362,7 @@ class UpdateBatch:
     """Updates in chain order.
 
     Attributes:
-        updates: Those that the identity may read. There may be none although more follow.
+        updates: The updates that the identity may read. There may be none although more follow.
         cursor: Where to continue.
         complete: Whether nothing more follows up to the height of the view.
     """
@@ -442,7 +442,7 @@ class Chart:
         every_us: The usual length of a bucket. Months differ, and so do days when clocks change.
         tz: The time zone whose clock and calendar the buckets follow.
         boolean: Whether the values are booleans, of which true counts as 1 and false as 0.
-        corrections: Those in the whole period, also where they have left a bucket empty.
+        corrections: The corrections in the whole period, also where they have left a bucket empty.
         gaps: The parts of the period that it lacks of a private series; absent if none.
     """
 

@@ -91,8 +91,8 @@ class Transaction:
             In JSON, an operation with a malformed value is null.
         sentences: For each operation, the words that follow its authors (`asked to`, if rejected).
         events: One for each operation, then those of the approvals and rules that it set off.
-        approval_attempts: Those approvals; absent if there are none.
-        firings: Those rules. Only those who read everything get the particulars of a failure.
+        approval_attempts: The approvals that it set off; absent if there are none.
+        firings: The rules that it set off. Only readers of everything get a failure's particulars.
     """
 
     transaction_id: bytes
@@ -110,7 +110,7 @@ class Transaction:
     approval_attempts: tuple[ApprovalAttempt, ...] = ()
 
     def to_json(self) -> Any:
-        """Returns its JSON form, which has `approval_attempts` only if there are some."""
+        """Returns its JSON form, which has `approval_attempts` only if there are any."""
         without = () if self.approval_attempts else ["approval_attempts"]
         operations = [*map(operation_json, self.operations)]
         return record_to_json(self, without=without, operations=operations)
@@ -150,7 +150,7 @@ def certifying_head(view: View) -> tuple[int, tuple[str, ...]] | None:
 
 
 def hashes(view: View, heights: Collection[int]) -> dict[int, str]:
-    """Returns the hashes of some blocks in hex, by height."""
+    """Returns the hashes of the blocks at `heights` in hex, by height."""
     return dict(view.rows(select(_BLOCKS.height, _BLOCKS.hash).where(_BLOCKS.height.in_(heights))))
 
 

@@ -1,4 +1,4 @@
-"""Shares something scarce among identities: threads, calls to the node, open streams.
+"""Shares a limited resource among identities: threads, calls to the node, or open streams.
 
 An identity may take only some of the turns at once, and joins the common line only with those. So
 another identity waits for a few of its requests at most. All identities of another member count as
@@ -17,7 +17,7 @@ from twinledger.core.ledger.names import IdentityName, member_of
 REQUESTS_OF_ONE_MAX: Final = 128
 """The most requests of one identity, running or waiting."""
 REQUESTS_MAX: Final = 512
-"""With so many requests in all, only an identity that has none may add one."""
+"""With this many requests in all, only an identity that has none may add one."""
 WAITING_S_MAX: Final = 15.0
 _RETRY_AFTER_US: Final = 1_000_000
 

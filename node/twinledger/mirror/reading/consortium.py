@@ -85,8 +85,8 @@ def delegates(view: View, member: str, limit: int) -> list[str]:
     query = select(table.identity).filter_by(role=Role.DELEGATE.name.lower(), revoked=False)
     # "0" follows "/", so these are the member's identities.
     query = query.where(table.identity > f"{member}/", table.identity < f"{member}0")
-    listed = (each for (each,) in view.rows(query.order_by(table.identity).limit(PAGE_MAX)))
-    records = filter(None, (find_identity(view.state, each) for each in listed))
+    listed = (name for (name,) in view.rows(query.order_by(table.identity).limit(PAGE_MAX)))
+    records = filter(None, (find_identity(view.state, name) for name in listed))
     return [record.identity for record in islice((x for x in records if x.valid_at(now_us)), limit)]
 
 
@@ -124,7 +124,7 @@ def proposals(view: View, *, limit: int = 100, after: str | None = None) -> Page
 
 
 def open_among(view: View, numbers: Iterable[int]) -> int:
-    """Returns how many of some proposals can still be voted on."""
+    """Returns how many of the proposals with these `numbers` can still be voted on."""
     return sum(1 for _ in _still_open(view, numbers))
 
 
@@ -144,7 +144,7 @@ def unvoted(view: View, limit: int) -> tuple[list[int], bool]:
     query = select(table.number).where(table.status == Status.OPEN.value, ~voted.exists())
     query = query.where(table.expires_at_us >= view.visibility.time_us)
     rows = view.rows(query.order_by(table.number.desc()).limit(_UNVOTED_EXAMINED))
-    numbers = [*islice(_still_open(view, (each for (each,) in rows)), limit + 1)] if rows else []
+    numbers = [*islice(_still_open(view, (name for (name,) in rows)), limit + 1)] if rows else []
     return numbers[:limit], len(numbers) > limit or len(rows) == _UNVOTED_EXAMINED
 
 

@@ -1,4 +1,4 @@
-"""Who had a twin's thing when, and who owned it. Whoever sees a twin may read both.
+"""Queries for who held and who owned a twin's asset, and when. Whoever sees the twin may ask.
 
 The views `v_legs` and `v_ownership` say the same in SQL, and a test compares the two.
 """
@@ -99,7 +99,7 @@ def of_twin(view: View, twin_id: str, *, limit: int = 100, after: str | None = N
     following = view.row(starts.where(_ENTRY.number >= below).order_by(_ENTRY.number).limit(1))
     earlier = starts.where(_ENTRY.number < below).order_by(_ENTRY.number.desc())
     rows = view.rows(earlier.limit(limit + 1))
-    legs = [(it.number, _leg(view, it, later)) for later, it in pairwise([following, *rows])]
+    legs = [(row.number, _leg(view, row, later)) for later, row in pairwise([following, *rows])]
     if len(rows) <= limit:  # the owners' legs have the positions 0, -1 and so on
         first = view.row(starts.where(_ENTRY.number == 1))
         owners = [*_owner_legs(_owners(view, [twin_id])[twin_id], first)][::-1]

@@ -35,7 +35,7 @@ from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.series import corrections, units
 from twinledger.mirror.reading.sql import bindings, fetching, link_properties, rights, sample_values
 from twinledger.mirror.reading.sql.aliases import alias
-from twinledger.mirror.reading.sql.bindings import Bound
+from twinledger.mirror.reading.sql.bindings import ReadableSeries
 from twinledger.mirror.reading.sql.lookups import Moment, Rows, logged_keys
 from twinledger.mirror.reading.sql.old_samples import (
     STORED,
@@ -110,7 +110,7 @@ def _custodian(moment: Moment, twin_id: str) -> str:
 def one_value(
     view: View, twin_id: str, keys: Sequence[str], *, time_us: int | None = None
 ) -> Value | Content | None:
-    """Returns the first readable value at some keys, or else the record of a private one.
+    """Returns the first readable value at `keys`, or else the record of a private one.
 
     It is what `get` has there, but the twin's other values are not read: they may be large.
     """
@@ -130,7 +130,7 @@ def one_value(
 def retired_among(
     view: View, twin_ids: Collection[str], time_us: int | None = None
 ) -> frozenset[str]:
-    """Returns those of some twins that the reader sees and that are retired, now or at a time."""
+    """Returns the visible twins among `twin_ids` that are retired, now or at a time."""
     twin = alias(schema.twins, "retired_among").c
     ids = sorted(twin_ids)
     was_retired = Moment.of(view, time_us).field(twin.twin_id, "retired")
@@ -165,7 +165,7 @@ def _described(view: View, twin: TwinRecord, parts: Sequence[Value]) -> list[Val
     models = models_of(view)
     change = schema.changes.c
     described = [models.described(twin.model, part) for part in parts]
-    if not any(each.unit for each in described):
+    if not any(value.unit for value in described):
         return described
     query = select(func.max(change.version)).filter_by(twin_id=twin.twin_id, key="model")
     migrated = view.scalar(query) or 0
@@ -202,7 +202,7 @@ def _earlier_record(moment: Moment, twin: TwinRecord) -> TwinRecord:
     return replace(twin, version=version, successor_id=fields.pop("successor"), **fields)
 
 
-def _parts(moment: Moment, twin_id: str, private: Sequence[Bound]) -> Iterator[Value]:
+def _parts(moment: Moment, twin_id: str, private: Sequence[ReadableSeries]) -> Iterator[Value]:
     """Yields a twin's properties, last samples and relationships, ignoring rights."""
     series = sample_values.series_at_height(moment.view, "parts")
     properties = alias(schema.properties, "parts")
@@ -242,7 +242,7 @@ def _series(moment: Moment, twin_id: str, last: Value) -> SeriesSummary:
     return SeriesSummary(last.path, count, earliest_us, last, corrected)
 
 
-def _private(moment: Moment, series: Bound) -> PrivateSummary:
+def _private(moment: Moment, series: ReadableSeries) -> PrivateSummary:
     newest = max(reversed(series.bindings), key=attrgetter("to_us"))
     return PrivateSummary(
         *(series.key.removeprefix(SERIES_PREFIX), newest.present_readers, newest.keep_days),

@@ -22,7 +22,7 @@ from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.sql import bindings, rights, sample_values
 from twinledger.mirror.reading.sql.aliases import Sql, alias
-from twinledger.mirror.reading.sql.bindings import Bound
+from twinledger.mirror.reading.sql.bindings import ReadableSeries
 from twinledger.mirror.reading.sql.fetching import link_key
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.old_samples import (
@@ -40,7 +40,7 @@ MODELS_EXAMINED: Final = 50
 TWINS_EXAMINED: Final = 5_000
 """The twins whose quantities are examined; the models share them equally."""
 TWINS_TIMED: Final = 1_000
-"""The same for the span of times."""
+"""The twins that are examined to find the span of times."""
 
 _PRIVATE_EXAMPLES: Final = 5
 _EARLIEST_US: Final = 4_018 * DAY_US
@@ -109,22 +109,28 @@ def most_held(view: View, where: Filter = EVERY_TWIN) -> list[Quantity]:
             name, number = held.subquery().c
             query = select(name, func.count(number), func.count()).group_by(name)
             query = query.order_by(func.count().desc(), name).limit(QUANTITIES_MAX)
-            for each, numbers, twins in view.rows(query):
-                holders[each] += twins
-                quantity = Quantity(each, numbers > 0, *models.unit_and_label(model, each))
-                by_key.setdefault(each, []).append(quantity)
-        for each, twins, is_numeric in _private_quantities(view, ids):
-            holders[each] += twins
-            quantity = Quantity(each, is_numeric, *models.unit_and_label(model, each))
-            by_key.setdefault(each, []).append(quantity)
+            for quantity_key, numbers, twins in view.rows(query):
+                holders[quantity_key] += twins
+                quantity = Quantity(
+                    quantity_key, numbers > 0, *models.unit_and_label(model, quantity_key)
+                )
+                by_key.setdefault(quantity_key, []).append(quantity)
+        for quantity_key, twins, is_numeric in _private_quantities(view, ids):
+            holders[quantity_key] += twins
+            quantity = Quantity(
+                quantity_key, is_numeric, *models.unit_and_label(model, quantity_key)
+            )
+            by_key.setdefault(quantity_key, []).append(quantity)
     keys = sorted(by_key, key=lambda key: (-holders[key], key))
     return [_united(by_key[key]) for key in keys[:QUANTITIES_MAX]]
 
 
-def _private_series(view: View, ids: Select[Any] | list[str]) -> tuple[Counter[str], list[Bound]]:
-    """Returns how many of some twins have each private series, and a few series of each name."""
+def _private_series(
+    view: View, ids: Select[Any] | list[str]
+) -> tuple[Counter[str], list[ReadableSeries]]:
+    """Returns how many of the twins `ids` have each private series, and a few of each name."""
     counts = Counter[str]()
-    examples = list[Bound | None]()
+    examples = list[ReadableSeries | None]()
     for twin_id, key in bindings.keys_by_twin(view, ids):
         counts[key] += 1
         if counts[key] <= _PRIVATE_EXAMPLES and len(examples) < QUANTITIES_MAX:
@@ -133,7 +139,7 @@ def _private_series(view: View, ids: Select[Any] | list[str]) -> tuple[Counter[s
 
 
 def _private_quantities(view: View, ids: Select[Any]) -> Iterator[tuple[str, int, bool]]:
-    """Yields each private series of some twins, how many have it, and whether it may be numeric."""
+    """Yields each private series of the twins `ids`, how many have it, and if it may be numeric."""
     counts, examples = _private_series(view, ids)
     sums = fleet.sums(view, examples, ALWAYS)
     seen = {
@@ -161,11 +167,13 @@ def span(view: View, twin_id: str | None = None) -> Span | None:
         return None
     times = sorted({time_us for time_us, _ in pairs})
     beginnings = sorted({twin: time_us for time_us, twin in reversed(pairs)}.values())
-    return Span(max(_after_strays(each, times[-1]) for each in (times, beginnings)), times[-1])
+    return Span(
+        max(_after_strays(times_us, times[-1]) for times_us in (times, beginnings)), times[-1]
+    )
 
 
 def _after_strays(times: Sequence[int], latest_us: int) -> int:
-    """Returns the first of some ascending times, or the next if those before are far too early."""
+    """Returns the first of the ascending `times`, skipping any that are far too early."""
     first = 0
     for index in range(1, min(_STRAY_TIMES_MAX, len(times) - 2) + 1):
         if times[index] - times[index - 1] > max(_STRAY_GAP_US, 10 * (latest_us - times[index])):
@@ -209,7 +217,9 @@ def _outer_times(view: View, ids: Select[Any] | list[str]) -> Iterator[tuple[int
     for bound in private:
         if own := sums.get(bound.number):
             yield from ((own.earliest_us, bound.twin_id), (own.latest_us, bound.twin_id))
-    links, changes = (alias(each, "outer_times") for each in (schema.relationships, schema.changes))
+    links, changes = (
+        alias(table, "outer_times") for table in (schema.relationships, schema.changes)
+    )
     twins = tuple(ids) if isinstance(ids, list) else ids
     plausible = (_EARLIEST_US, latest_us + 1)
     first = Need(twins, plausible, Take.FIRST, _STRAY_TIMES_MAX + 1)
@@ -229,4 +239,4 @@ def _outer_times(view: View, ids: Select[Any] | list[str]) -> Iterator[tuple[int
         query = select(twin_id, *(end.scalar_subquery() for end in ends))
         query = query.where(twin_id.in_(ids), rights.reads(view, twin_id, key))
         for twin, *row in view.rows(query.distinct()):
-            yield from ((each, twin) for each in row if each is not None)
+            yield from ((time_us, twin) for time_us in row if time_us is not None)

@@ -20,7 +20,7 @@ from twinledger.mirror.database.connecting import between_snapshots, driver_of, 
 
 TABLE: Final = schema.sample_rows.to_metadata(MetaData(), name="fetched_samples")
 _DEAD_ROWS_MAX: Final = 20_000
-"""Nothing vacuums a temporary table of PostgreSQL, so it is made anew after so many."""
+"""Nothing vacuums a temporary table of PostgreSQL, so it is made anew after this many rows."""
 
 
 @dataclass(slots=True)

@@ -20,7 +20,7 @@ from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.connecting import between_snapshots, driver_of, is_sqlite
 
 _BYTES_MAX: Final = 4 << 20
-"""Nothing vacuums a temporary table, so it is made anew after so many."""
+"""Nothing vacuums a temporary table, so it is made anew after this many bytes."""
 _ROW_BYTES: Final = 64
 _TIME_US_MIN: Final = 1 << 40
 _CREATE: Final = """SET TRANSACTION READ WRITE;
@@ -97,8 +97,12 @@ class _ServerCursor(psycopg.ServerCursor[Any]):
 
 def _with_times(driver: Any, query: str, parameters: Mapping[str, object]) -> Any:
     """Returns one statement for all public buckets of a chart, which differ only in their times."""
-    times = [name for name, it in parameters.items() if isinstance(it, int) and it >= _TIME_US_MIN]
-    others = {name: it for name, it in parameters.items() if name not in times}
+    times = [
+        name
+        for name, value in parameters.items()
+        if isinstance(value, int) and value >= _TIME_US_MIN
+    ]
+    others = {name: value for name, value in parameters.items() if name not in times}
     repeated = _tables[driver].repeated
     key = f"{query}{others}"
     if key not in repeated:
@@ -124,10 +128,15 @@ def _without_values(driver: Any, query: Any, parameters: Any) -> Any:
         table.rows, table.size = table.rows + 1, table.size + len(text) + _ROW_BYTES
         copy.write_row((table.rows, text))
         known = driver.adapters.types.get(dumper.oid)
-        type_name = (known.name if known else "text") + "[]" * isinstance(value, list)
+        type_name = known.name if known else "text"
+        if isinstance(value, list):
+            type_name += "[]"
         return table.reference.format(table.rows, type_name)
 
-    with psycopg.Cursor(driver) as it, it.copy("COPY pg_temp.parameters FROM STDIN") as copy:
+    with (
+        psycopg.Cursor(driver) as cursor,
+        cursor.copy("COPY pg_temp.parameters FROM STDIN") as copy,
+    ):
         if isinstance(parameters, Mapping):
-            return query % {name: reference(each) for name, each in parameters.items()}
+            return query % {name: reference(value) for name, value in parameters.items()}
         return query % tuple(map(reference, parameters))

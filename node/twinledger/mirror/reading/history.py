@@ -43,17 +43,17 @@ from twinledger.v1 import twin_service_pb2 as pb
 
 WATCHED_MAX: Final = 100
 BYTES_MAX: Final = 1 << 20
-"""A page ends with the transaction that takes it past so many bytes, with its receipt.
+"""A page ends with the transaction that takes it past this many bytes, with its receipt.
 
 An item of a list takes 4 bytes there, so this also bounds the items that are written out."""
 _NEWEST_BYTES_MAX: Final = 4 << 20
-"""The same for the newest updates or events, after which no page follows."""
+"""The most bytes of the newest updates or events, after which no page follows."""
 BLOCKS_EXAMINED: Final = 1_000
 """The most blocks in which one query looks for updates of any twin."""
 
 _LOOKBACK: Final = 10_000
 _CANDIDATES: Final = 50
-"""Of the updates with a later time, so many are read to find one that the reader may read."""
+"""The most updates with a later time that are read to find one that the reader may read."""
 _WITHHELD: Final = "made a change that this identity may not read"
 _UPDATES: Final = schema.updates.c
 EFFECTIVE_TIME: Final = func.coalesce(_UPDATES.observed_at_us, _UPDATES.block_time_us)
@@ -137,7 +137,7 @@ def timeline(
     links, has_all_links = incoming.updates(view, twin_id)
     links = links.order_by(*(column.desc() for column in _POSITION))
     rows = [
-        row for each in (own, links) for row in view.rows(each.where(*where).limit(examined + 1))
+        row for query in (own, links) for row in view.rows(query.where(*where).limit(examined + 1))
     ]
     rows.sort(key=_position_of, reverse=True)
     updates, last = _first_updates(view, rows, examined, limit, until_us)
@@ -204,7 +204,7 @@ def model_at(view: View, twin_id: str, *, version: int = INT_MAX, height: int = 
 
 
 def of_transaction(view: View, height: int, index: int, operations: range) -> list[HistoryEntry]:
-    """Returns the readable updates that some operations of a transaction made."""
+    """Returns the readable updates that the given operations of a transaction made."""
     messages = (x for x in updates_in(view, height, index)[0] if x.operation_index in operations)
     updates = map(TwinUpdate.from_message, disclosed(view, messages))
     return [_entries(view.briefly(), TwinId(update.twin_id), [update])[0] for update in updates]
@@ -315,7 +315,7 @@ def updates_after(
 
 def _watched(view: View, twin_ids: Sequence[str], prefix: str) -> list[Sql]:
     check_limit(max(1, len(twin_ids)), WATCHED_MAX, "the number of twins")
-    ids = [names.twin_id(each) for each in twin_ids]
+    ids = [names.twin_id(twin_id) for twin_id in twin_ids]
     twin_id = _UPDATES.twin_id
     # As an expression, the id does not draw the database to the twins' whole histories.
     named: list[Sql] = [(twin_id + "").in_(ids)] if ids else []
@@ -364,7 +364,7 @@ def updates_in(view: View, height: int, index: int) -> tuple[list[pb.TwinUpdate]
 def _read(
     view: View, locations: Iterable[Row[Any]], bytes_max: int = _NEWEST_BYTES_MAX
 ) -> Iterator[pb.TwinUpdate]:
-    """Yields the whole updates at some locations, until their transactions exceed `bytes_max`."""
+    """Yields the whole updates at `locations`, until their transactions exceed `bytes_max`."""
     read_bytes = 0
     for position, group in groupby(locations, attrgetter("height", "transaction_index")):
         if read_bytes > bytes_max:
@@ -413,7 +413,7 @@ def _entries(view: View, twin_id: TwinId, updates: Sequence[TwinUpdate]) -> list
 def _changes(
     view: View, twin_id: TwinId, versions: Sequence[int]
 ) -> Iterator[tuple[int, ValueChange]]:
-    """Yields the readable changes of some versions, by key.
+    """Yields the readable changes of `versions`, by key.
 
     One is left out if its value is unknown, or too large for the view. The new values have no more
     characters than their transactions allow.

@@ -52,7 +52,9 @@ class Holding:
         """Reads what a user typed. Raises BAD_REQUEST, or the error of a bad name."""
         if group_by is not None and group_by not in [*Holder]:
             raise LedgerError(Code.BAD_REQUEST, "group_by is custodian or owner")
-        held, owned = (None if it is None else names.member(it) for it in (held_by, owned_by))
+        held, owned = (
+            None if member is None else names.member(member) for member in (held_by, owned_by)
+        )
         return cls(held, owned, None if group_by is None else Holder(group_by))
 
     def __bool__(self) -> bool:
@@ -62,8 +64,9 @@ class Holding:
     @property
     def words(self) -> str:
         """Such as " while held by polar"; empty if all times count."""
-        parts = [f"held by {self.held_by}"] * bool(self.held_by)
-        parts += [f"owned by {self.owned_by}"] * bool(self.owned_by)
+        parts = [f"held by {self.held_by}"] if self.held_by else []
+        if self.owned_by:
+            parts.append(f"owned by {self.owned_by}")
         return f" while {' and '.join(parts)}" if parts else ""
 
     def of_member(self, member: str) -> "Holding":
@@ -94,7 +97,7 @@ class Holding:
     def cut(
         self, view: View, twin_ids: Sequence[str], period: Period
     ) -> tuple[list[Share], tuple[str, ...]]:
-        """Returns the shares of some visible twins, each twin's in order of time, and warnings.
+        """Returns the shares of the visible `twin_ids`, each twin's in order of time, and warnings.
 
         Raises:
             LedgerError: BAD_REQUEST for too many.
@@ -143,7 +146,7 @@ def _with_tenures(
     """Yields each share with each tenure's part of it."""
     for first in range(0, len(shares), _TWINS_AT_ONCE):
         some = shares[first : first + _TWINS_AT_ONCE]
-        tenures = custody.tenures(view, [*{each.twin_id for each in some}], holder)
+        tenures = custody.tenures(view, [*{share.twin_id for share in some}], holder)
         for share in some:
             refuse_when_late(view.connection)
             for member, period in tenures[share.twin_id]:

@@ -1,4 +1,4 @@
-"""Runs queries in a few threads, so that neither they nor their askers can hold up the rest."""
+"""Runs queries in a few threads, so that no query or caller can hold up the rest of the mirror."""
 
 import asyncio
 import logging

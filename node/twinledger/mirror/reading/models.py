@@ -79,7 +79,7 @@ def labels_at(parts: Mapping[str, describing.Part], segments: Sequence[str]) -> 
 
 
 def schema_at(parts: Mapping[str, describing.Part], path: str, *keys: str | int) -> ComplexSchema:
-    """Returns the schema at a path and some keys below it; an empty one unless it is complex."""
+    """Returns the schema at a path and the `keys` below it; an empty one unless it is complex."""
     part, inner = describing.part_at(parts, path)
     if part and (schema := part.quantity_at([*inner, *keys]).schema).HasField("complex"):
         return part.model.schemas[schema.complex]

@@ -48,7 +48,9 @@ def kinds_to_try(scope: Selection, path: str, *, is_empty: bool) -> list[Kind]:
     """Returns the kinds that a path may have. The index knows only those of the present."""
     if scope.view.is_past and is_empty:
         return list(Kind)
-    return sorted({k for each in typed_lookups.in_use(scope.view, path).values() for k in each})
+    return sorted(
+        {k for own_kinds in typed_lookups.in_use(scope.view, path).values() for k in own_kinds}
+    )
 
 
 def of_condition(
@@ -92,18 +94,21 @@ def require_units(scope: Selection, selection: Selection) -> None:
         )
         and not _is_clear(condition, scope.units(predicate.path))
     }
-    rest = scope.having(*(each for each in selection.predicates if each not in unclear))
-    for each in unclear.values():
-        if units := rest.units(each.path):
+    rest = scope.having(
+        *(predicate for predicate in selection.predicates if predicate not in unclear)
+    )
+    for bare in unclear.values():
+        if units := rest.units(bare.path):
             example = printable(
-                f"{each.path}.{each.operator}={each.operands[0].text}{min(units)}", 200
+                f"{bare.path}.{bare.operator}={bare.operands[0].text}{min(units)}",
+                200,
             )
-            detail = f"{each.path} is in {' and in '.join(units)}; name the unit, as in {example}"
+            detail = f"{bare.path} is in {' and in '.join(units)}; name the unit, as in {example}"
             raise LedgerError(Code.UNIT_MISMATCH, detail)
 
 
 def _is_clear(condition: Condition, units: Collection[str]) -> bool:
-    """Returns whether a bare number means the same in some units, as 0 does but for degrees."""
+    """Returns whether a bare number means the same in all `units`, as 0 does but for degrees."""
     if any(operand.value != 0 for operand in condition.operands):
         return not units
     return not any((conversion(unit, "kelvin") or SAME).offset for unit in units)
@@ -143,7 +148,7 @@ def _of_kinds(
     declared = declarations.of_path(scope.view, path, scope.models)
     if enum := next((declaration.names for declaration in declared if declaration.names), None):
         advice = f"its model names {printable(', '.join(dict(enum)), 200)}"
-    modelled = frozenset(model for each in declared.values() for model in each)
+    modelled = frozenset(model for model_ids in declared.values() for model in model_ids)
     # Without a model, a path that has only numbers now may well have the text "off" later.
     is_mistake = condition.operator in ORDERINGS or not any(
         replace(other, excluded=modelled).count(1) for other in others.values()
@@ -182,9 +187,9 @@ def _of_alternatives(scope: Selection, condition: Condition) -> Iterator[str]:
         by_kinds[_whatever_operand(meaning.comparisons)].append(operand)
     if len(by_kinds) == 1:
         return
-    unfit = [each for each in by_kinds if not scope.having(Predicate(path, each)).count(1)]
+    unfit = [kinds for kinds in by_kinds if not scope.having(Predicate(path, kinds)).count(1)]
     if 0 < len(unfit) < len(by_kinds):
-        operands = _written(operand for each in unfit for operand in by_kinds[each])
+        operands = _written(operand for kinds in unfit for operand in by_kinds[kinds])
         yield f"{operands} cannot be compared with any value at {path}."
 
 

@@ -1,4 +1,4 @@
-"""The state of the ledger at a glance."""
+"""Queries for the summary figures of the whole ledger."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -124,7 +124,7 @@ def rates(
     result = []
     for index in range(periods):
         from_us, (blocks, *rest) = first_us + index * every_us, sums.get(index, [0] * 4)
-        disclosed = [each if view.visibility.whole else None for each in rest]
+        disclosed = [count if view.visibility.whole else None for count in rest]
         result.append(Rate(from_us, from_us + every_us, blocks, *disclosed))
     return tuple(result)
 

@@ -11,7 +11,7 @@ from twinledger.mirror.reading.answers import Value
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.series import units
 from twinledger.mirror.reading.sql import bindings, fetching, typed_lookups
-from twinledger.mirror.reading.sql.bindings import Bound
+from twinledger.mirror.reading.sql.bindings import ReadableSeries
 from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.view import View
 
@@ -69,16 +69,16 @@ def _field(whole: Value, field: str, value: CanonicalValue) -> Value:
 
 
 def _inside(value: CanonicalValue, names: Sequence[str]) -> Iterator[CanonicalValue]:
-    """Yields the value at some names, if there is one."""
+    """Yields the value that the path `names` leads to, if there is one."""
     if not names:
         yield value
     elif isinstance(value, dict) and names[0] in value:
         yield from _inside(value[names[0]], names[1:])
-    elif isinstance(value, list) and (inner := [v for each in value for v in _inside(each, names)]):
+    elif isinstance(value, list) and (inner := [v for item in value for v in _inside(item, names)]):
         yield inner
 
 
-def private_series(view: View, ids: Sequence[str], path: str) -> list[Bound]:
-    """Returns the private series of some twins that could hold a path."""
+def private_series(view: View, ids: Sequence[str], path: str) -> list[ReadableSeries]:
+    """Returns the private series of the twins `ids` that could hold a path."""
     keys = dict.fromkeys(key for key, _ in typed_lookups.sources_of(path))
     return [bound for key in keys for bound in bindings.among(view, key, ids)]

@@ -117,7 +117,7 @@ def binding(view: View, twin_id: str) -> tuple[RuleVersion, ...]:
     """Returns the versions that bind a twin now, in the order in which they run."""
     twin = view.twin(twin_id)
     return tuple(
-        version(view, it) for it in ([] if twin.retired else binding_rules(view.state, twin))
+        version(view, name) for name in ([] if twin.retired else binding_rules(view.state, twin))
     )
 
 
@@ -154,12 +154,12 @@ def offers(view: View, limit: int) -> tuple[list[tuple[str, int]], bool]:
     )
     rows = view.rows(query.order_by(row.height.desc(), row.rule).limit(_OFFERS_EXAMINED))
     result: list[tuple[str, int]] = []
-    for each in rows:
-        name = records.version_name(each.rule, each.version)
-        if (each.offered_to or _would_bind(view, each)) and is_in_force(view.state, name):
+    for rule_row in rows:
+        name = records.version_name(rule_row.rule, rule_row.version)
+        if (rule_row.offered_to or _would_bind(view, rule_row)) and is_in_force(view.state, name):
             if len(result) == limit:
                 return result, True
-            result.append((name, each.block_time_us))
+            result.append((name, rule_row.block_time_us))
     return result, len(rows) == _OFFERS_EXAMINED
 
 
@@ -174,7 +174,8 @@ def _would_bind(view: View, row: Row[Any]) -> bool:
     if sort != "twin":
         models = model_scope.family_of(view, subject) if row.scope.startswith(FAMILY) else {subject}
         in_use = view.once(
-            _would_bind, lambda: {it for (it,) in view.rows(select(counts.model).filter_by(**own))}
+            _would_bind,
+            lambda: {model for (model,) in view.rows(select(counts.model).filter_by(**own))},
         )
         if in_use.isdisjoint(models):
             return False
@@ -195,7 +196,7 @@ def require_rule(view: View, name: str) -> Row[Any]:
 
 
 def _summary(view: View, head: Row[Any], newest: int, wanted: int = 0) -> RuleSummary:
-    """Returns a rule with so many of its newest versions, a wanted one, and those that bind."""
+    """Returns a rule with its `newest` last versions, the version `wanted`, and those that bind."""
     member = head.rule.partition("/")[0]
     removed = select(schema.removed_members.c.name)
     acceptances = view.rows(

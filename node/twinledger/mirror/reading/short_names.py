@@ -15,7 +15,7 @@ from twinledger.mirror.reading.view import View
 
 
 def names_for(view: View, typed: Iterable[str], member: str) -> ModelNames:
-    """Returns what resolves some names in a member's rule or transaction."""
+    """Returns the resolver for the names `typed` in a member's rule or transaction."""
     short_names = filter(names(view).candidates, set(typed))
     return names(view).with_labels(
         {short_name for short_name in short_names if _uses_label(view, member, short_name)}

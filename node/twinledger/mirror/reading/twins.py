@@ -111,7 +111,7 @@ def count(view: View, where: Filter = EVERY_TWIN, *, most: int = 10_000) -> int:
 
 
 def among(view: View, where: Filter, twin_ids: Sequence[str]) -> set[str]:
-    """Returns those of some twins that meet a filter."""
+    """Returns the twins among `twin_ids` that meet a filter."""
     twin_id = alias(schema.twins, "among").c.twin_id
     query = select(twin_id).where(Selection.of(view, where, twin_ids).includes(twin_id))
     matching = set[str]()

@@ -1,4 +1,4 @@
-"""Says where an answer about a filter's twins may not be what its asker meant.
+"""Warns where an answer about a filter's twins may not be what the caller meant.
 
 A name that nothing has is refused, since it may be misspelt. No warning and no refusal depends on a
 twin or a value that the reader may not see.
@@ -73,7 +73,7 @@ def of_filter(
         notes += _of_private(scope, path)
         table = alias(schema.typed_values, "warnings")
         inside = [source.rows(table) for source in typed_lookups.stored(view, path) if source.field]
-        if any(_has_row(scope, table.c.twin_id, table.c.key, each) for each in inside):
+        if any(_has_row(scope, table.c.twin_id, table.c.key, condition) for condition in inside):
             notes.append(
                 f"Twins are left out that have {path} inside an object that was written whole. "
                 f"A list with sort=-{path} has their newest values."
@@ -84,7 +84,7 @@ def of_filter(
 def of_list(
     view: View, where: Filter, sort: str, blank: Sequence[str], *, is_empty: bool
 ) -> tuple[str, ...]:
-    """Like `of_filter`, for a list by `sort` in which some twins lack the columns `blank`."""
+    """Like `of_filter`, for a list by `sort` in which twins may lack the columns `blank`."""
     scope = _scope(view, where)
     notes = [*_of_filter(view, where, is_empty=is_empty)]
     if sort != "id":
@@ -246,7 +246,7 @@ def of_private_columns(view: View, where: Filter, paths: Iterable[str]) -> Itera
 
 
 def of_last_samples(view: View, twin_ids: Sequence[str], paths: Iterable[str]) -> Iterator[str]:
-    """Yields why the private values in some rows and columns may not be the last."""
+    """Yields why the private values of `twin_ids` at `paths` may not be the last."""
     for key in {key: 0 for path in paths for key, _ in typed_lookups.sources_of(path)}:
         if series := bindings.among(view, key, twin_ids):
             yield from gaps.fleet_warnings(latest.doubts(Moment.of(view), series))
@@ -274,14 +274,14 @@ def _of_private_series(scope: Selection, path: str) -> Iterator[str]:
 
 
 def _selected(scope: Selection, twin_ids: Collection[str]) -> set[str]:
-    """Returns those of some twins that are in a selection."""
+    """Returns the twins among `twin_ids` that are in a selection."""
     if scope.within is not None:
         twin_ids = {*twin_ids}.intersection(scope.within)
     if not twin_ids:
         return set()
     ids = listed_ids(scope.view, [*twin_ids])
     query = ids.where(scope.includes(ids.selected_columns[0]))
-    return {each for (each,) in scope.view.rows(query)}
+    return {twin_id for (twin_id,) in scope.view.rows(query)}
 
 
 def _is_held(scope: Selection, path: str) -> bool:
@@ -325,7 +325,7 @@ def _of_sorting(scope: Selection, path: str) -> Iterator[str]:
             "values and texts; lists and objects follow by id."
         )
     if units := scope.units(path):
-        with_unit = frozenset(model for each in units.values() for model in each)
+        with_unit = frozenset(model for model_ids in units.values() for model in model_ids)
         if replace(scope, excluded=with_unit).having(Predicate.of_kind(path, Kind.NUMBER)).count(1):
             yield f"Numbers at {path} that have no unit are sorted as {min(units)}."
 
@@ -337,5 +337,5 @@ def _has_row(scope: Selection, twin_id: Sql, key: Sql, where: Sql) -> bool:
 
 
 def some_of(names: Collection[str]) -> str:
-    """Returns the first of some names, and how many more there are."""
+    """Returns the first few `names`, and how many more there are."""
     return first_few(sorted(names), _NAMED_MAX)

@@ -112,7 +112,9 @@ def _series(view: View, definition: RuleDefinition) -> list[str]:
 
 def _unseen(view: View, definition: RuleDefinition) -> Iterator[RuleProblem]:
     """Yields a warning for each input that one of those twins keeps private."""
-    private = {key: it for it, key in bindings.keys_by_twin(view, _first_twins(view, definition))}
+    private = {
+        key: twin_id for twin_id, key in bindings.keys_by_twin(view, _first_twins(view, definition))
+    }
     rule = read_definition(definition)
     for key in keys_holding(rule.watched_paths) if private and not rule.only_raises else ():
         if key in private:
@@ -132,7 +134,7 @@ def _properties(view: View, definition: RuleDefinition) -> list[str]:
 
 
 def _accepted_derives(view: View) -> list[RuleDefinition]:
-    """Returns the first of the `derive` rules that some member has accepted."""
+    """Returns the first of the `derive` rules that any member has accepted."""
     versions, accepted = schema.rule_versions.c, schema.rule_acceptances.c
     query = select(versions.rule, versions.version).where(
         versions.kind == "derive",
@@ -145,9 +147,9 @@ def _accepted_derives(view: View) -> list[RuleDefinition]:
 
 
 def _with_needed(view: View, model_ids: Iterable[str]) -> dict[str, Model]:
-    """Returns the registered ones of some models, with all that they need."""
+    """Returns the registered models among `model_ids`, with all that they need."""
     models: dict[str, Model] = {}
-    wanted = [each for each in model_ids if each.startswith(CHECKED_PREFIX)]
+    wanted = [model_id for model_id in model_ids if model_id.startswith(CHECKED_PREFIX)]
     while wanted:
         if (model_id := wanted.pop()) not in models:
             if len(models) == _MODELS_MAX:

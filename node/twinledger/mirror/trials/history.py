@@ -63,7 +63,7 @@ def load(view: View, request: Request, work: Work) -> tuple[list[Reading], int]:
         if from_us + 1 < to_us < request.to_us:
             to_us -= 1  # the readings of the last time may be there twice
         first_us = -1 if from_us == request.from_us else from_us
-        result += [it for it in part if first_us <= it[0] < to_us]
+        result += [reading for reading in part if first_us <= reading[0] < to_us]
         from_us = to_us
     return result, from_us
 

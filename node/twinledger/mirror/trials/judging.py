@@ -1,4 +1,4 @@
-"""Takes one twin through its steps, and through the time between them. It is pure.
+"""Replays a rule for one twin, at each step and in the time between steps. It is pure.
 
 The values are as they would have been: with the rule's own changes to the twin, and without the
 transactions that it would have rejected. A `Judge` has the ledger's code decide. An `EpisodeJudge`
@@ -98,11 +98,11 @@ class Judge:
     def _judge(self, step: Step) -> None:
         second = self._rule.second
         own = [write.column for write in step.writes if is_own(write.column)]
-        links = [it for it in own if it.startswith(RELATIONSHIP_PREFIX)]
+        links = [key for key in own if key.startswith(RELATIONSHIP_PREFIX)]
         if second is None:  # it judges a transaction as a whole
             is_judged = step.is_written and self._case.includes(step.time_us)
             new = (write.column for write in step.writes if write.role is Role.WRITTEN)
-            samples = [*filter(is_own_sample, new)] * is_judged
+            samples = [*filter(is_own_sample, new)] if is_judged else []
             self._case.counts.unseen += len(samples) - len({*samples})
             self._take(step, self._decide if is_judged else None)
         elif step.is_written or len(links) == len(own) > 0:
@@ -122,7 +122,8 @@ class Judge:
         rest = []
         for write in step.writes:
             if write.role is not Role.WRITTEN:
-                rest += [write] * (write[:2] not in self._rejected)
+                if write[:2] not in self._rejected:
+                    rest.append(write)
             elif not is_own_sample(write.column) or self._case.includes(write.time_us):
                 rest.append(write)
             elif write.time_us < self._case.period.from_us:
@@ -164,7 +165,7 @@ class Judge:
             return
         for act in turn.acts:
             self._report(act)
-        is_rejected = any(it.kind is OutcomeKind.REJECTED for it in turn.acts)
+        is_rejected = any(act.kind is OutcomeKind.REJECTED for act in turn.acts)
         if is_rejected and before.get(MODEL) is not MISSING:  # else no later step could be judged
             related = [write for write in step.writes if not is_own(write.column)]
             self._values = before.after(related, step.now_us)[0]

@@ -58,7 +58,7 @@ class _Traced(Source):
 
 
 def is_imported(view: View, inputs: Inputs, since_us: int) -> bool:
-    """Returns whether the first reading from some time on was recorded long after its own time."""
+    """Returns whether the first reading from `since_us` on was recorded long after its own time."""
     own = [source for source in inputs.sources if is_own(source.column)]
     firsts = readings.nearest(view, [Lookup(source, since_us, END_US, False) for source in own], 1)
     if not any(firsts) and since_us < inputs.created_us:  # the import has ended before
@@ -67,7 +67,7 @@ def is_imported(view: View, inputs: Inputs, since_us: int) -> bool:
         )
     return any(
         time_us < max(inputs.created_us - MINUTE_US, block_time_us(view, height) - _DELAY_US)
-        for time_us, _, _, height in (it[0] for it in firsts if it)
+        for time_us, _, _, height in (readings[0] for readings in firsts if readings)
     )
 
 
@@ -78,14 +78,18 @@ def course(view: View, twin_id: str, inputs: Inputs, period: Period, work: Work)
     )
     traced = replace(inputs, sources=[_Traced(*copy) for copy in copies])
     loaded, end_us = history.load(view, Request(traced, *period), work)
-    marks = [it for it in loaded if it[1] != LIFE and not it[3]]
-    written = _with_updates(view, [it for it in loaded if it[1] != LIFE and it[3]])
+    marks = [reading for reading in loaded if reading[1] != LIFE and not reading[3]]
+    written = _with_updates(
+        view, [reading for reading in loaded if reading[1] != LIFE and reading[3]]
+    )
     if written and (first := written[0]).time_us < inputs.created_us:
         # Imported history begins with the twin, and with the first value of each property.
         firsts = {mark[1]: mark[2].value for mark in marks if type(mark[2]) is Written} | {
             MODEL: ""
         }
-        written[:0] = [first._replace(column=it, value=value) for it, value in firsts.items()]
+        written[:0] = [
+            first._replace(column=column, value=value) for column, value in firsts.items()
+        ]
     else:
         creation = inputs.created_us, MODEL, Written("", twin_id, 1), inputs.created_height
         written += _with_updates(view, [creation])
@@ -120,8 +124,10 @@ def _with_updates(view: View, loaded: Sequence[Any]) -> list[_Reading]:
                 is_effect = rules.is_when(row.authors, definition_of)
                 updates[twin_id, row.version] = Update(*row[:4]), is_effect
     return [
-        _Reading(at, column, it.value, *updates.get(it[1:], (Update(height, 0, 0, at), False)))
-        for at, column, it, height in loaded
+        _Reading(
+            at, column, reading.value, *updates.get(reading[1:], (Update(height, 0, 0, at), False))
+        )
+        for at, column, reading, height in loaded
     ]
 
 
@@ -138,4 +144,4 @@ def _of_marks(marks: Iterable[Reading]) -> list[Step]:
     """Returns the steps of what nobody wrote, but for the first values of properties."""
     marks = (mark for mark in marks if mark[2] is not MISSING and type(mark[2]) is not Written)
     groups = groupby(sorted(marks, key=itemgetter(0)), itemgetter(0))
-    return [Step(at, at, [Write(*it[:3]) for it in group]) for at, group in groups]
+    return [Step(at, at, [Write(*reading[:3]) for reading in group]) for at, group in groups]

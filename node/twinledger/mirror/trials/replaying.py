@@ -33,7 +33,7 @@ from twinledger.mirror.reading.series.corrections import count_in
 from twinledger.mirror.reading.series.past_values import keys_holding, value_at, version_before
 from twinledger.mirror.reading.series.samples import span_in
 from twinledger.mirror.reading.sql import rights
-from twinledger.mirror.reading.sql.bindings import Bound
+from twinledger.mirror.reading.sql.bindings import ReadableSeries
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.sql.private import fleet, gaps
 from twinledger.mirror.reading.view import View
@@ -95,7 +95,7 @@ def try_rule(
     result = checked(view, text)
     result.require_valid()
     definition = read_definition(result.definition)
-    period = Period(*(min(max(it, 0), END_US) for it in Period.of(since_us, until_us)))
+    period = Period(*(min(max(time_us, 0), END_US) for time_us in Period.of(since_us, until_us)))
     added_height = terms.added_height(view, *split_version_name(version)) if version else 0
     member = member or view.reader.member
     protocol = consortium.protocol_in_force(view)
@@ -103,8 +103,8 @@ def try_rule(
     replay = _Replay(view, report, period, added_height or INT_MAX, as_recorded=as_recorded)
     if twin_id is None and (models := _models(view, definition)) is not None:
         report.sees_all, report.migrated = view.visibility.whole, _migrated(view, models, period)
-    for each in _twin_ids(view, definition, twin_id):
-        if not replay.add_twin(view.twin(each).twin_id):
+    for tried_id in _twin_ids(view, definition, twin_id):
+        if not replay.add_twin(view.twin(tried_id).twin_id):
             break
     return report.trial(print_rule(result.definition), since_us, until_us, view.height)
 
@@ -136,7 +136,7 @@ def _twin_ids(view: View, definition: Definition, only: str | None) -> Sequence[
 
 
 def _migrated(view: View, models: frozenset[str], period: Period) -> int:
-    """Counts the visible twins that have had one of some models, and may have in a period."""
+    """Counts the visible twins that have had one of `models`, and may have in a period."""
     twin, change = schema.twins.c, schema.changes.c
     own = select(change.version).where(change.twin_id == twin.twin_id, change.key == "model")
     query = select(func.count()).where(twin.model.not_in(models), rights.sees(view, twin.twin_id))
@@ -181,9 +181,9 @@ class _Replay:
         def reads(twin_id: str, key: str) -> bool:
             return self._view.visibility.reads(TwinId(twin_id), key)
 
-        related = [related_path(it) for it in paths if it.startswith(RELATED)]
+        related = [related_path(path) for path in paths if path.startswith(RELATED)]
         own = [*own_paths(paths), *(RELATIONSHIP_PREFIX + name for name, _ in related)]
-        if not all(reads(twin_id, it) for it in own):
+        if not all(reads(twin_id, key) for key in own):
             return None
         inputs = inputs_of(self._view, self._condition, twin_id, self._added_height, paths)
         self._work.left -= QUERY_WORK * len(inputs.sources)
@@ -249,11 +249,11 @@ class _Replay:
         if by_own_times:
             report.by_own_times += 1
             return own_times.course(view, twin_id, inputs, period, self._work)
-        report.other_units += any(it.eras for it in inputs.sources)
+        report.other_units += any(source.eras for source in inputs.sources)
         course = transactions.course(view, twin_id, inputs, period, self._work, is_raw=is_raw)
         return transactions.by_sample(course) if report.each_sample else course
 
-    def _is_private(self, series: Bound) -> bool:
+    def _is_private(self, series: ReadableSeries) -> bool:
         """Returns whether a bound series has more in the period than public samples."""
         view, period = self._view, self._period
         if gaps.of_series(view, series, period) or fleet.sums(view, [series], period):
@@ -264,13 +264,15 @@ class _Replay:
         """Returns whether the rule could read its inputs now. The second edition reads its twin."""
         view = self._view
         author = acting_identity(f"{self._report.member}/{self._rule.name}@1")
-        wanted = [(twin_id, it) for it in self._rule.paths] if self._rule.second is None else []
-        paths = {related_path(it)[1] for it in self._related}
+        wanted = [(twin_id, path) for path in self._rule.paths] if self._rule.second is None else []
+        paths = {related_path(path)[1] for path in self._related}
         others = (source for source in inputs.sources if source.twin_id not in ("", twin_id))
         wanted += [(other.twin_id, other.key) for other in others if other.key in paths]
         return all(
-            view.visibility.access(view.twin(it)).decide(author, Permission.READ, path).allowed
-            for it, path in wanted
+            view.visibility.access(view.twin(holder_id))
+            .decide(author, Permission.READ, path)
+            .allowed
+            for holder_id, path in wanted
         )
 
     def _goes_by_own_times(self, inputs: Inputs) -> bool:

@@ -33,7 +33,7 @@ class Counts:
         held_back: The twins and times of the last few firings that fell into the dead time.
         stayed_true: How often the condition of a `when` was true, and had been so before.
         unseen: The samples that a rule of the first edition never read.
-        late: Those that came after later ones, under a rule of the second edition.
+        late: The samples that came after later ones, under a rule of the second edition.
         valued: The paths that had a value after some transaction.
         unchecked: Why some steps or stretches could not be judged.
     """
@@ -58,15 +58,15 @@ class Report:
         episodes: The first of them, by whether they have lasted.
         totals: The twins whose episodes add up to the duration of `in total`, and when they do.
         by_episodes: The twins among `by_own_times` whose episodes decide when the rule fires.
-        corrections: Those that the replay takes as if the samples had been right from the start.
+        corrections: The corrections that the replay takes as if the samples had always been right.
         other_units: The twins that were replayed as recorded, and whose units have changed.
         sees_all: Whether the reader sees every twin that the rule is for.
         migrated: The twins that had its model, and were migrated since the period began.
         hidden: The twins whose inputs the reader may not read.
-        closed_to_rule: Those whose inputs the rule could not read.
-        private: Those with a private input, which were replayed as if the ledger could see it.
-        blind: Those with a private input that were left out.
-        lacking: Those of `private` whose samples have gaps.
+        closed_to_rule: The twins whose inputs the rule could not read.
+        private: The twins with a private input, replayed as if the ledger could see it.
+        blind: The twins with a private input that were left out.
+        lacking: The twins among `private` whose samples have gaps.
         blind_notes: Why the mirror has none of their samples, if that is its own lack.
         cut_episodes: The twins that have more episodes than there was work for.
         cut_at: Where the work ran out; empty if it did not.
@@ -107,24 +107,29 @@ class Report:
     ) -> None:
         """Takes a twin's episodes and unchecked stretches; for a total, the earlier ones too."""
         left_us = self.condition.duration_us if self.condition.in_total else 0
-        for it in every:
-            if it.state != State.HELD:
-                self.counts.unchecked.update([it.reason] * (it.state == State.UNKNOWN))
-                start_us = max(it.start_us, period.from_us)
-                end_us = min(it.to_us, period.to_us)
+        for episode in every:
+            if episode.state != State.HELD:
+                if episode.state == State.UNKNOWN:
+                    self.counts.unchecked.add(episode.reason)
+                start_us = max(episode.start_us, period.from_us)
+                end_us = min(episode.to_us, period.to_us)
                 end = end_us if end_us < END_US else None
                 if start_us < end_us and len(self.not_checked) < self.limit:
-                    self.not_checked.append(UncheckedStretch(twin_id, start_us, end, it.reason))
+                    self.not_checked.append(
+                        UncheckedStretch(twin_id, start_us, end, episode.reason)
+                    )
                 continue
-            held_us = it.held_us + max(min(it.to_us, now_us) - it.counted_us, 0)  # a value holds
-            if 0 < left_us <= held_us and it.start_us + left_us <= period.to_us:
-                self.totals.append((twin_id, it.start_us + left_us))
+            held_us = episode.held_us + max(
+                min(episode.to_us, now_us) - episode.counted_us, 0
+            )  # a value holds
+            if 0 < left_us <= held_us and episode.start_us + left_us <= period.to_us:
+                self.totals.append((twin_id, episode.start_us + left_us))
             left_us -= held_us
-            if not it.overlaps(*period):
+            if not episode.overlaps(*period):
                 continue
-            self.episode_counts[it.lasted] += 1
-            if len(self.episodes[it.lasted]) < self.limit:
-                self.episodes[it.lasted].append(_listed(twin_id, unit, it))
+            self.episode_counts[episode.lasted] += 1
+            if len(self.episodes[episode.lasted]) < self.limit:
+                self.episodes[episode.lasted].append(_listed(twin_id, unit, episode))
 
     def trial(self, text: str, since_us: int, until_us: int | None, height: int) -> Trial:
         """Returns the answer for a rule's text and period."""
@@ -169,7 +174,7 @@ class Report:
             yield "It covers only the twins that you may see."
         yield from self._totals()
         if self.private:
-            alarms = " Their readers would get its alarms." * bool(self.condition.names)
+            alarms = " Their readers would get its alarms." if self.condition.names else ""
             yield (
                 "The ledger cannot see private samples, so there this rule would NOT act on those"
                 f" of {plural(self.private, 'twin')}. The replay takes them as public.{alarms}"
@@ -210,7 +215,10 @@ class Report:
 
     def _clocks(self, second: Edition2Clauses) -> Iterator[str]:
         reads_now = self.condition.reads_now
-        measured = " and ".join(["silence"] * bool(second.silent) + ["`now`"] * reads_now)
+        clocks = ["silence"] if second.silent else []
+        if reads_now:
+            clocks.append("`now`")
+        measured = " and ".join(clocks)
         if self.by_episodes:
             yield (
                 "It fires in each episode that is long enough. Late, corrected or null samples can"
@@ -264,7 +272,9 @@ class Report:
             some = ", among them" if counts.in_dead_time > len(counts.held_back) else ":"
             times = "; ".join(f"{moment(time_us)}, {twin}" for twin, time_us in counts.held_back)
             held_back = plural(counts.in_dead_time, "firing")
-            alarm = " An episode that outlasts it is still an alarm." * bool(self.condition.names)
+            alarm = (
+                " An episode that outlasts it is still an alarm." if self.condition.names else ""
+            )
             yield f"The dead time would have held back {held_back}{some} {times}.{alarm}"
 
     def gaps(self) -> Iterator[str]:
@@ -302,19 +312,19 @@ class Report:
             yield f"Cut short {self.cut_at}: choose a shorter period, or one twin."
 
 
-def _listed(twin_id: str, unit: str, it: Episode) -> TrialEpisode:
+def _listed(twin_id: str, unit: str, episode: Episode) -> TrialEpisode:
     return TrialEpisode(
         twin_id=twin_id,
-        start_us=it.start_us,
-        end_us=it.end_us,
-        minutes=it.held_us / MINUTE_US,
-        peak=it.peak,
-        peak_us=it.peak_us,
+        start_us=episode.start_us,
+        end_us=episode.end_us,
+        minutes=episode.held_us / MINUTE_US,
+        peak=episode.peak,
+        peak_us=episode.peak_us,
         unit=unit,
-        gaps=it.gaps,
-        gap_minutes=it.gap_us / MINUTE_US,
-        confirmed=it.confirmed,
-        lasted=it.lasted,
+        gaps=episode.gaps,
+        gap_minutes=episode.gap_us / MINUTE_US,
+        confirmed=episode.confirmed,
+        lasted=episode.lasted,
     )
 
 

@@ -106,21 +106,21 @@ class Values:
         return NO_TIME if self.get(column) is MISSING else self.own_us[column]
 
     def after(self, writes: Iterable[Write], now_us: int) -> tuple["Values", list[Write]]:
-        """Returns the values after some writes, and those as the ledger would store them."""
+        """Returns the values after `writes`, and the writes as the ledger would store them."""
         result = Values({**self.columns}, {**self.own_us}, {**self.written_us}, {*self.by_rules})
         stored = []
-        for it in writes:
-            write = it
-            column = it.column
-            is_sample = is_series(it.column)
-            value: Any = it.value
+        for given in writes:
+            write = given
+            column = given.column
+            is_sample = is_series(given.column)
+            value: Any = given.value
             if is_sample and type(value) is int and type(result.get(column)) is float:
-                write = it._replace(value=double_if_equal(value))
-            is_newest = not is_sample or it.time_us >= result.latest_us(column)
-            if it.role is Role.LATEST or (it.role is Role.WRITTEN and is_newest):
-                result.columns[column], result.own_us[column] = write.value, it.time_us
+                write = given._replace(value=double_if_equal(value))
+            is_newest = not is_sample or given.time_us >= result.latest_us(column)
+            if given.role is Role.LATEST or (given.role is Role.WRITTEN and is_newest):
+                result.columns[column], result.own_us[column] = write.value, given.time_us
             result.written_us[column] = now_us
-            (result.by_rules.add if it.is_by_rule else result.by_rules.discard)(column)
+            (result.by_rules.add if given.is_by_rule else result.by_rules.discard)(column)
             stored.append(write)
         return result, stored
 

@@ -60,22 +60,30 @@ def course(
     If it `is_raw`, corrections are among them. Otherwise samples are right from the start.
     """
     sources = defaultdict[str, list[Source]](list)
-    sources[twin_id] += [Source(it, twin_id, it) for it in (MODEL, RETIRED)]
+    sources[twin_id] += [Source(column, twin_id, column) for column in (MODEL, RETIRED)]
     for source in inputs.sources:
         sources[source.twin_id].append(replace(source, eras=()))  # the ledger converts no unit
-    hidden = [Write(0, it.column, Unreadable(State.UNKNOWN, it.lost[0][2])) for it in sources[""]]
-    own, *related = (_Timeline(view, k, it, work, is_raw) for k, it in sources.items() if k)
+    hidden = [
+        Write(0, source.column, Unreadable(State.UNKNOWN, source.lost[0][2]))
+        for source in sources[""]
+    ]
+    own, *related = (
+        _Timeline(view, k, own_sources, work, is_raw) for k, own_sources in sources.items() if k
+    )
     end_us = min(period.to_us, view.visibility.time_us)
     second = inputs.condition.rule.second
     versions = own.versions_of(period)
     if second and second.is_timed:  # any write may end a silence, also one of an older sample
         recorded = own.recorded_in(period)
-        starts = [versions.start] * bool(versions)
-        starts += [recorded.start] * (second.is_restless or not versions)
+        starts = [versions.start] if versions else []
+        if second.is_restless or not versions:
+            starts.append(recorded.start)
         versions = range(min(starts), max(versions.stop, recorded.stop))
     elif not versions:
         return Course((), None, (), end_us)
-    first_us, last_us = (own.block_time_us(it - 1) for it in (versions.start, versions.stop))
+    first_us, last_us = (
+        own.block_time_us(version - 1) for version in (versions.start, versions.stop)
+    )
     earlier = [Step(0, 0, hidden), *own.values_at(versions.start - 1)]
     entries, stop = own.steps(versions, is_own=True)
     for timeline in related:
@@ -117,13 +125,13 @@ def by_sample(whole: Course) -> Course:
             time_us = max([other.time_us for other in others], default=step.time_us)
             steps.append(step._replace(time_us=time_us, writes=others))
         groups = groupby(samples, itemgetter(0))
-        steps += [step._replace(time_us=time_us, writes=[*it]) for time_us, it in groups]
+        steps += [step._replace(time_us=time_us, writes=[*writes]) for time_us, writes in groups]
     return whole._replace(steps=steps)
 
 
 @dataclass(frozen=True, slots=True)
 class _Timeline:
-    """One twin's versions, with what they wrote to some sources. The reader may read those."""
+    """One twin's versions, with what they wrote to the given sources, which the reader may read."""
 
     view: View
     twin_id: str
@@ -140,9 +148,11 @@ class _Timeline:
         spans = [
             (_CHANGES, self._is_change(), _CHANGES.time_us),
             (samples, self._is_sample(samples), samples.time_us),
-            *[(_CORRECTIONS, self._is_sample(_CORRECTIONS), _CORRECTIONS.time_us)] * self.is_raw,
-            *[(UPDATES, UPDATES.twin_id == twin_id, EFFECTIVE_TIME)] * self._reads_all(),
         ]
+        if self.is_raw:
+            spans.append((_CORRECTIONS, self._is_sample(_CORRECTIONS), _CORRECTIONS.time_us))
+        if self._reads_all():
+            spans.append((UPDATES, UPDATES.twin_id == twin_id, EFFECTIVE_TIME))
         ends = list[int]()
         for table, is_own, time_us in spans:
             query = select(func.min(table.version), func.max(table.version))
@@ -167,10 +177,14 @@ class _Timeline:
         return range(start, max(start, stop))
 
     def position_of(self, version: int) -> _Position:
-        return (it.height, it.transaction_index) if (it := self._update(version)) else _LAST
+        return (
+            (update.height, update.transaction_index)
+            if (update := self._update(version))
+            else _LAST
+        )
 
     def block_time_us(self, version: int) -> int:
-        return int(it.block_time_us) if (it := self._update(version)) else 0
+        return int(update.block_time_us) if (update := self._update(version)) else 0
 
     def _update(self, version: int) -> Any:
         query = UPDATE_QUERY.where(UPDATES.twin_id == self.twin_id, UPDATES.version == version)
@@ -257,14 +271,14 @@ class _Timeline:
         """Yields its new values, and then the latest sample that it leaves."""
         key = SERIES_PREFIX + rows[0].series
         version = rows[0].version
-        for row in (it for it in rows if not it.withdrawn):
+        for row in (row for row in rows if not row.withdrawn):
             yield from self._writes(key, _sample(row), Role.CORRECTED)
         self.work.left -= QUERY_WORK
         latest = past_values.value_at(self.view, self.twin_id, key, version)
         yield from self._writes(key, latest, Role.LATEST)
 
     def _rows(self, query: Select[Any], versions: range, count: int) -> tuple[list[Row[Any]], int]:
-        """Returns about so many rows, and the version before which they are complete."""
+        """Returns about `count` rows, and the version before which they are complete."""
         columns = query.selected_columns
         rows = []
         weight = 0

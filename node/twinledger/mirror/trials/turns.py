@@ -71,7 +71,7 @@ class Case:
     """One rule and one twin, with what the rule remembers of it.
 
     Attributes:
-        columns: Those that could hold one of the rule's inputs.
+        columns: The columns that could hold one of the rule's inputs.
         period: Steps outside it change the values, but have no outcomes.
         related: Returns the target of an action's relationship, or raises.
         derived: The value of the property of a `derive`.
@@ -318,7 +318,8 @@ class Turn:
             for change in operation.update_twin.changes
             if path_of(change) in self._case.columns
         ]
-        self.effects += [writes] * bool(writes)
+        if writes:
+            self.effects.append(writes)
 
     def _reason(self, error: LedgerError) -> str:
         """Returns why an action fails, unless that rejects the transaction."""

@@ -103,7 +103,7 @@ def _add_probes(node: Node, probes: list[Node]) -> bool:
         elif name == "abs":
             probes.append(_call("==", node, *arguments))
         return True
-    probes += [_call("string", each) for each in moving]  # a duration cannot be a result
+    probes += [_call("string", node) for node in moving]  # a duration cannot be a result
     return False
 
 

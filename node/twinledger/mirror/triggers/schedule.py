@@ -26,7 +26,7 @@ ENTRIES_MAX: Final = 500_000
 """Beyond it, only an owner with less than an equal share gets more, so there are at most twice as
 many. A tenth more is kept for those that are due."""
 BATCH_MAX: Final = 100
-"""So many firings of a plain rule take half the work that a transaction may cause."""
+"""This many firings of a plain rule take half the work that a transaction may cause."""
 STAGGER_US: Final = 3 * SECOND_US
 INTERVAL_US: Final = 10 * SECOND_US
 """The mean time between two triggers of one entry. Two may follow each other at once."""
@@ -34,7 +34,7 @@ INTERVAL_US: Final = 10 * SECOND_US
 _STAGGER_US_MAX: Final = 30 * SECOND_US
 _BACKOFF_US_MAX: Final = 10 * MINUTE_US
 _IN_VAIN_MAX: Final = 2
-"""So many times in a row, another mirror or a wrong clock may explain a RULE_NOT_DUE."""
+"""This many times in a row, another mirror or a wrong clock may explain a RULE_NOT_DUE."""
 _STALE_TIMERS_MAX: Final = 1_000
 
 
@@ -75,7 +75,7 @@ class Schedule:
     Attributes:
         members: The consortium's members, in their order.
         due: The entries that are due, in the order in which that was found.
-        failing: Those among them that back off, with the reason.
+        failing: The due entries that back off, with the reason.
         crowded: The owners of the twins for which there was no room.
     """
 
@@ -116,13 +116,13 @@ class Schedule:
 
     def put(self, twin_id: str, outlooks: Sequence[Outlook], height: int, now_us: int) -> None:
         """Takes the result of a twin's check."""
-        earlier = {each.outlook.rule: each for each in self._twins.pop(twin_id, ())}
+        earlier = {entry.outlook.rule: entry for entry in self._twins.pop(twin_id, ())}
         for entry in earlier.values():
             self._unlist(entry)
         entries = []
         is_busy = any(
-            max(it.paid_until_us - now_us, it.awaited_height - height) > 0
-            for it in earlier.values()
+            max(entry.paid_until_us - now_us, entry.awaited_height - height) > 0
+            for entry in earlier.values()
         )
         if outlooks and (is_busy or self._has_room(outlooks, now_us)):
             for outlook in outlooks:

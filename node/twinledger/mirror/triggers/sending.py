@@ -65,7 +65,7 @@ class Triggers:
             await self._rest(await self.step())
 
     async def step(self) -> float:
-        """Checks some twins, sends at most one transaction, and returns the seconds to rest."""
+        """Checks a batch of twins, sends at most one transaction, and returns seconds to rest."""
         progress = self._follower.progress
         if not progress.caught_up or progress.phase is not Phase.FOLLOWING:
             self.report = self._new_report()
@@ -101,7 +101,7 @@ class Triggers:
         return max(_REST_FACTOR * spent_s, _POLL_S if finder.is_needed else _IDLE_POLL_S)
 
     async def _rest(self, seconds: float) -> None:
-        """Rests for some seconds, and then until a block or a timer gives the finder work."""
+        """Rests for `seconds`, and then until a block or a timer gives the finder work."""
         await asyncio.sleep(seconds)
         finder = self._finder
         while not (finder.has_work or finder.schedule.has_ready or self._error):

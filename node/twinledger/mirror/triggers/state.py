@@ -1,4 +1,4 @@
-"""A snapshot of the mirror's records, as execution reads a state."""
+"""Presents a snapshot of the mirror's records as the state that execution reads."""
 
 from functools import lru_cache
 from typing import Final
@@ -57,7 +57,7 @@ class RuleState:
         prefix = key.removesuffix(b"/") + b"/"
         keys = self.keys_after(prefix, prefix, 2)
         if key == prefix:  # the sum of the targets' ids
-            return sum(int.from_bytes(each.removeprefix(prefix), "big") for each in keys)
+            return sum(int.from_bytes(key.removeprefix(prefix), "big") for key in keys)
         return len(keys)
 
     def seen(self, transaction_id: TransactionId, expires_at_us: int) -> bool:

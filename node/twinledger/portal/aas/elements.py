@@ -185,4 +185,4 @@ def extensions(**texts: str | None) -> Json:
     """Returns the attribute for what the ledger knows and AAS has no attribute for."""
     # The type is optional in AAS, but without it the BaSyx Python SDK drops the whole element.
     typed = [{"name": name, "valueType": "xs:string", "value": texts[name]} for name in texts]
-    return {"extensions": [each for each in typed if each["value"]]}
+    return {"extensions": [element for element in typed if element["value"]]}

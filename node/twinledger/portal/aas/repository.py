@@ -115,10 +115,10 @@ def submodel_page(
     paging = Paging.resume(view, window.cursor, ("submodels", name, semantic_id), *types)
 
     def matching(twin: ListedTwin) -> Iterator[Outline]:
-        for each in shells.outlines(twin):
-            meaning = each.head.metadata["semanticId"]["keys"][0]["value"]
-            if name in (None, each.head.id_short) and semantic_id in (None, meaning):
-                yield each
+        for candidate in shells.outlines(twin):
+            meaning = candidate.head.metadata["semanticId"]["keys"][0]["value"]
+            if name in (None, candidate.head.id_short) and semantic_id in (None, meaning):
+                yield candidate
 
     is_search = (name, semantic_id) != (None, None)
     entries, last = _scan(paging, EVERY_TWIN, matching, window.limit, is_search=is_search)
@@ -215,7 +215,11 @@ def file_at(view: View, address: Address, path: str) -> tuple[str, str]:
     element = _submodel(view, address).find(path).element
     if element.kind != "File":
         raise LedgerError(Code.BAD_REQUEST, f"only a File has an attachment, not a {element.kind}")
-    key = next(each["value"] for each in element.metadata["extensions"] if each["name"] == "key")
+    key = next(
+        extension["value"]
+        for extension in element.metadata["extensions"]
+        if extension["name"] == "key"
+    )
     return _twin_id(Shells(view), address.submodel_id), key.partition("/")[2]
 
 
@@ -254,10 +258,12 @@ def environment(
     if len({*twin_ids, *owners.values()}) > READ_MAX:
         raise LedgerError(Code.ANSWER_TOO_LARGE, f"name at most {READ_MAX} twins with aasIds")
     listed = [_twin(view, twin_id) for twin_id in twin_ids]
-    outlines = [_outline(shells, read(twin_id), each) for each, twin_id in owners.items()]
+    outlines = [
+        _outline(shells, read(twin_id), submodel_id) for submodel_id, twin_id in owners.items()
+    ]
     submodels = []
     size = 0
-    for outline in outlines or (each for twin in listed for each in shells.outlines(twin)):
+    for outline in outlines or (outline for twin in listed for outline in shells.outlines(twin)):
         submodels.append(shells.submodel(outline, read(outline.twin_id)))
         size += submodels[-1].size
         if size > 2 * ELEMENTS_MAX:

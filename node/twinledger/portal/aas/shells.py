@@ -48,7 +48,7 @@ _SECTIONS: Final = {
 """The submodels that every twin has, and how the keys of their parts begin."""
 
 _AtPath = tuple[list[str], Element]
-"""An element, and its path below some submodel or collection."""
+"""An element, and its path below a submodel or collection."""
 
 
 class Outline(NamedTuple):
@@ -198,7 +198,7 @@ class Shells:
                 link.key, link.origin.effective_time_us, link.origin, targetRetired=retired
             )
             kind = elements.ANNOTATED if link.name in annotated else "RelationshipElement"
-            notes = [elements.annotation(*each) for each in link.properties.items()]
+            notes = [elements.annotation(*entry) for entry in link.properties.items()]
             by_name[link.name].append(Element(kind, metadata=source, value=ends, children=notes))
         for name, links in by_name.items():
             meaning = elements.meaning(parts[name]) if name in parts else {}

@@ -31,10 +31,10 @@ _BLOCK_COLUMNS: Final = (
 )
 _TRANSACTION_COLUMNS: Final = (
     *fields(height=Kind.INTEGER, index=Kind.INTEGER),
-    Column("transaction_id", Kind.TEXT, lambda each: each.transaction_id.hex()),
-    Column("authors", Kind.TEXT, lambda each: " ".join(each.authors)),
+    Column("transaction_id", Kind.TEXT, lambda row: row.transaction_id.hex()),
+    Column("authors", Kind.TEXT, lambda row: " ".join(row.authors)),
     *fields(outcome=Kind.TEXT, code=Kind.TEXT),
-    Column("operations", Kind.TEXT, lambda each: json_text(each.operations)),
+    Column("operations", Kind.TEXT, lambda row: json_text(row.operations)),
 )
 
 

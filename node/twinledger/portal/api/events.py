@@ -93,7 +93,7 @@ class _Position:
 
 @dataclass(frozen=True, slots=True)
 class _Batch:
-    """The text of some events, the position after them, and whether that is the newest."""
+    """The text of a batch of events, the position after them, and whether that is the newest."""
 
     events: str
     end: _Position
@@ -230,7 +230,7 @@ def _batch(
     # A late update has the cursor that the stream has reached.
     for at, added in groupby(private, lambda update: max(_cursor_of(update), cursor or end)):
         events[at] = replace(events.get(at, UpdatesEvent(at, ())), private=tuple(added))
-    hashes = chain.hashes(view, {each.height for each in (end, *events)})
+    hashes = chain.hashes(view, {cursor.height for cursor in (end, *events)})
     texts = [_Position.of(at, hashes).event("updates", events[at]) for at in sorted(events)]
     if awaited.given_up:
         texts.append(_Position.of(end, hashes).event("warning", _given_up(awaited.given_up)))

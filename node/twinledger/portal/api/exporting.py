@@ -1,4 +1,4 @@
-"""Answers with a list: one page of JSON, or all of it as CSV or Parquet.
+"""Sends a list as a response: one page as JSON, or the whole list as CSV or Parquet.
 
 An export reads page after page at the first one's height, so it holds no snapshot and no thread
 while its client reads. It must never pass for complete when it is not. So if a later page fails,
@@ -36,7 +36,7 @@ Format = Annotated[
     Query(alias="format", description="`csv` and `parquet` send the whole list as one file."),
 ]
 _ReadPage = Callable[[int, str | None], Awaitable[Page[Any]]]
-"""Returns at most so many items after a cursor."""
+"""A function that takes a limit and a cursor, and returns the next page."""
 
 
 class InTurn(Response):

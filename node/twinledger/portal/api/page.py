@@ -96,8 +96,8 @@ def _operation_rows(operation: Mapping[str, Any]) -> Iterator[str]:
     for name, body in bodies.items():
         if "content" in body:
             kinds = (
-                _type(each["schema"]) if media.endswith("json") and each else _media(media)
-                for media, each in body["content"].items()
+                _type(content["schema"]) if media.endswith("json") and content else _media(media)
+                for media, content in body["content"].items()
             )
             text = body["description"]
             if example := body["content"].get("application/json", {}).get("example"):
@@ -114,15 +114,15 @@ def _media(media_type: str) -> str:
 def _components(components: Mapping[str, Any]) -> Iterator[Section]:
     logins = components["securitySchemes"].items()
     errors = components["responses"].items()
-    rows = (_row(name, each["scheme"], each["description"]) for name, each in logins)
+    rows = (_row(name, login["scheme"], login["description"]) for name, login in logins)
     yield Section("For every route", "logins", "Authorization", "".join(rows))
     body = _type({"$ref": "/ErrorBody"})
-    rows = (_row(status, body, each["description"]) for status, each in errors)
+    rows = (_row(status, body, response["description"]) for status, response in errors)
     yield Section("For every route", "errors", "Errors", "".join(rows))
     for name, schema in components["schemas"].items():
         fields = [
-            _row(field, _type(each), each.get("description", ""))
-            for field, each in schema.get("properties", {}).items()
+            _row(field, _type(field_schema), field_schema.get("description", ""))
+            for field, field_schema in schema.get("properties", {}).items()
         ]
         if "enum" in schema or "anyOf" in schema:
             fields.append(f"<p>{_type(schema)}</p>")

@@ -166,7 +166,7 @@ def _class(kind: Any) -> Schema:
     if isinstance(kind, type) and issubclass(kind, Message):
         return _message(kind.DESCRIPTOR)
     if isinstance(kind, type) and issubclass(kind, Flag):
-        names = [str(each.name).lower() for each in kind]
+        names = [str(flag.name).lower() for flag in kind]
         return {"type": "array", "items": {"type": "string", "enum": names}}
     if isinstance(kind, type) and issubclass(kind, Enum):
         return {"type": "string", "enum": json_form.to_json(list(kind))}
@@ -207,7 +207,7 @@ def _record(kind: type) -> Schema:
         "type": "object",
         "description": (inspect.getdoc(declared) or "").partition("\n")[0],
         "properties": properties | _OPTIONAL_FIELDS.get(kind, {}),
-        "required": [each for each in properties if each not in optional],
+        "required": [name for name in properties if name not in optional],
     }
 
 
@@ -221,7 +221,7 @@ def _message(descriptor: Any) -> Schema:
 
 def _message_fields(descriptor: Any) -> Schema:
     fields = json_form.message_fields(descriptor)
-    return {"type": "object", "properties": {name: _field(each) for name, each in fields.items()}}
+    return {"type": "object", "properties": {name: _field(field) for name, field in fields.items()}}
 
 
 def _field(field: Any) -> Schema:

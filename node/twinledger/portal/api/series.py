@@ -464,7 +464,8 @@ async def rank_twins(
             conditions = (*where.conditions, *filters.parse([(name, text)]).conditions)
             where, given[name] = replace(where, conditions=conditions), None
             warnings.append(f"Twins have a value called {name}, so {name}= tests it, as a filter.")
-            warnings += [f"For its other meaning, write twin:{name}=."] * (name in holders.given)
+            if name in holders.given:
+                warnings.append(f"For its other meaning, write twin:{name}=.")
     holding = Holding.of(**{name: given[name] for name in holders.given} | holders.certain)
     unit = units.parse_unit(given["to_unit"])
     from_us, to_us = _period(start, to, given["tz"])

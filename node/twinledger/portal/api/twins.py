@@ -179,7 +179,7 @@ async def get_twin(
 
     def with_sections() -> Any:
         sections = document_of((value.key, value.value) for value in whole.properties)
-        return to_json(whole) | {name: value_to_json(each) for name, each in sections.items()}
+        return to_json(whole) | {name: value_to_json(section) for name, section in sections.items()}
 
     response = await options.answer(await asyncio.to_thread(with_sections), twin, prove)
     if time is None:

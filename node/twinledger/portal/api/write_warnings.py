@@ -68,8 +68,11 @@ def _changed_rules(view: View, twin_id: str, operations: Sequence[Operation]) ->
         after = Standing(twin_id, move.owner or after.owner, move.model or after.model)
     definition_of = rules.definitions(view)
     old, new = (
-        {name: definition_of(name).to_message() for name in bindings(view.state, twin, it).versions}
-        for it in ([], moves)
+        {
+            name: definition_of(name).to_message()
+            for name in bindings(view.state, twin, own_moves).versions
+        }
+        for own_moves in ([], moves)
     )
     return ended_and_started(before, after, old, new)
 
@@ -78,9 +81,9 @@ def _earlier_times(view: View, twin: TwinDetail, path: str, times_us: list[int])
     for series in twin.series:
         if SERIES + series.name == path:
             inside = [t for t in times_us if series.earliest_us <= t <= series.last.time_us]
-            needs = (Need(twin.id, (each, each + 1)) for each in inside[:_TIMES_MAX])
+            needs = (Need(twin.id, (time_us, time_us + 1)) for time_us in inside[:_TIMES_MAX])
             rows = Rows.logged(view, path, STORED, *needs)
             time_us = rows.table.c.time_us
             query = rows.of(twin.id, time_us).where(time_us.in_(inside[:_TIMES_MAX]))
-            return [each for (each,) in view.rows(query.limit(_TIMES_MAX))] if inside else []
+            return [time_us for (time_us,) in view.rows(query.limit(_TIMES_MAX))] if inside else []
     return replaced_times(path, ((value.key, value.time_us) for value in twin.properties))

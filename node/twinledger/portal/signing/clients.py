@@ -73,7 +73,7 @@ class Clients:
         for identity, client in list(self._current.items()):
             if not client.users and time.monotonic() - client.used_s >= idle_s:
                 self._replaced.append(self._current.pop(identity))
-        for client in [each for each in self._replaced if not each.users]:
+        for client in [client for client in self._replaced if not client.users]:
             self._replaced.remove(client)
             await _close(client)
 
@@ -87,7 +87,7 @@ class Clients:
 
     def _start(self, identity: IdentityName, stamp: object) -> _Client:
         if identity not in self._current and len(self._current) >= CLIENTS_MAX:
-            idle = [name for name, each in self._current.items() if not each.users]
+            idle = [name for name, client in self._current.items() if not client.users]
             if not idle:
                 raise LedgerError(Code.OVERLOADED, "too many identities write through its mirror")
             oldest = min(idle, key=lambda name: self._current[name].used_s)

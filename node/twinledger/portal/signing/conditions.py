@@ -158,19 +158,20 @@ def _inspection(
     if not offered:
         return None
     conditions = _disclosed(offered, of_node or {})
-    if len(conditions) < len({each.move.twin_id for each in offered}):
+    if len(conditions) < len({offer.move.twin_id for offer in offered}):
         warnings.append(_NO_NODE)
     if unchecked_us := max(
         (condition.unchecked_before_us or 0 for condition in conditions.values()), default=0
     ):
         warnings.append(f"Hidden alarms from before {moment(unchecked_us)} were not looked for.")
     unsure = {condition.twin_id for condition in conditions.values() if condition.has_mirror_alarms}
-    if any(_may_hide_readings(view, each) for each in offered if each.move.twin_id in unsure):
+    if any(_may_hide_readings(view, offer) for offer in offered if offer.move.twin_id in unsure):
         warnings.append(_UNSEEN)
     height = max((condition.alarm_height for condition in conditions.values()), default=0)
-    marked = marks.of_twins(view, [each.move.twin_id for each in offered])
+    marked = marks.of_twins(view, [offer.move.twin_id for offer in offered])
     twins = tuple(
-        _twin(it, conditions.get(it.move.twin_id), marked[it.move.twin_id]) for it in offered
+        _twin(offer, conditions.get(offer.move.twin_id), marked[offer.move.twin_id])
+        for offer in offered
     )
     return Inspection(str(Seen(height, _digest(offered))), twins, tuple(warnings))
 
@@ -186,7 +187,7 @@ def _disclosed(
 ) -> dict[str, TwinCondition]:
     """Returns the node's conditions without the alarms and parts that the reader may not see."""
     conditions: dict[str, TwinCondition] = {}
-    links = {CONTAINS, *(each.move.relationship for each in offered)} - {""}
+    links = {CONTAINS, *(offer.move.relationship for offer in offered)} - {""}
     for move, _, rights, _ in offered:
         twin_id = move.twin_id
         if whole := of_node.get(twin_id):
@@ -194,7 +195,9 @@ def _disclosed(
                 alarm for alarm in whole.alarms if rights.reads(twin_id, f"{EVENTS}/{alarm.name}")
             )
             parts = (
-                it for it in whole.parts_left if all(rights.relates(twin_id, x, it) for x in links)
+                part_id
+                for part_id in whole.parts_left
+                if all(rights.relates(twin_id, x, part_id) for x in links)
             )
             conditions[twin_id] = replace(
                 whole,
@@ -237,8 +240,10 @@ def _twin(offered: Offered, condition: TwinCondition | None, marked: list[Mark])
 
 def _values(condition: TwinCondition) -> Iterator[OfferedValue]:
     if twin := condition.twin:
-        for it in twin.properties:
-            yield OfferedValue(f"{it.section}/{it.path}", it.value, it.origin.effective_time_us)
+        for prop in twin.properties:
+            yield OfferedValue(
+                f"{prop.section}/{prop.path}", prop.value, prop.origin.effective_time_us
+            )
         yield from (OfferedValue(f"telemetry/{x.name}", x.value, x.latest_us) for x in twin.series)
 
 
@@ -252,7 +257,7 @@ def _check_mirror(view: View, number: int, member: str, seen: Seen | None) -> li
     findings = [Finding("NOT_CHECKED", warning, Weight.NOTE) for warning in warnings]
     if seen and seen.digest == _digest(offered):
         return findings
-    for move, _, _, alarms in (each for each in offered if each.move.receiver == member):
+    for move, _, _, alarms in (offer for offer in offered if offer.move.receiver == member):
         if alarms and (seen or not move.is_sale):
             text = " ".join(alarm.summary for alarm, _ in alarms)
             raise LedgerError(Code.ALARM_UNSEEN, text.removesuffix("."))
@@ -330,7 +335,7 @@ async def check_posted(
     members = {author.partition("/")[0] for author in authors}
     findings = []
     every = (
-        it for operation in operations for it in (operation, *operation.ask_approval.operations)
+        step for operation in operations for step in (operation, *operation.ask_approval.operations)
     )
     if any(operation.hand_over.receiver in members for operation in every):
         why = "they are checked only when a receiver approves an offer"

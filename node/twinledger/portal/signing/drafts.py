@@ -70,15 +70,15 @@ def _fixed(operation: Operation) -> Operation:
     """Returns an operation without the fields that are new each time that it is built."""
     copy = Operation()
     copy.CopyFrom(operation)
-    for each in (copy, *copy.ask_approval.operations):
-        if each.HasField("put_content"):
-            each.put_content.ClearField("commitment")
-        if each.HasField("commit_segment"):
-            segment = each.commit_segment
+    for step in (copy, *copy.ask_approval.operations):
+        if step.HasField("put_content"):
+            step.put_content.ClearField("commitment")
+        if step.HasField("commit_segment"):
+            segment = step.commit_segment
             segment.root = b""
             segment.file = b""
             segment.hours = 0
             segment.as_of = 0
-        if each.HasField("send_command"):
-            each.send_command.ClearField("deadline_us")
+        if step.HasField("send_command"):
+            step.send_command.ClearField("deadline_us")
     return copy

@@ -154,7 +154,7 @@ class Store:
         await self._write((_REMOVE, (name,)))
 
     async def forget_old(self) -> None:
-        """Removes some requests that are older than `KEPT_S`. Raises IDEMPOTENCY_UNAVAILABLE."""
+        """Removes a batch of requests older than `KEPT_S`. Raises IDEMPOTENCY_UNAVAILABLE."""
         statement = (
             "DELETE FROM requests WHERE stored_s < ?"
             " AND rowid IN (SELECT rowid FROM requests ORDER BY rowid LIMIT ?)"
@@ -162,22 +162,22 @@ class Store:
         await self._write((statement, (self._clock_s() - KEPT_S, _FORGOTTEN_AT_ONCE)))
 
     def next_transactions(self) -> list[tuple[int, bytes]]:
-        """Returns some transactions with their rows. Repeated calls go round the file."""
+        """Returns a batch of transactions with their rows. Repeated calls go round the file."""
         query = "SELECT rowid, length(signed) FROM requests WHERE rowid > ? ORDER BY rowid LIMIT ?"
         after = last = self._listed
         sizes = self._rows(query, after, _LISTED_AT_ONCE)
         size = 0
-        for row, each in sizes:
+        for row, row_size in sizes:
             if size < _LISTED_BYTES_MAX:
                 last = row
-                size = size + (each or 0)
+                size = size + (row_size or 0)
         self._listed = last if size >= _LISTED_BYTES_MAX or len(sizes) == _LISTED_AT_ONCE else 0
         query = """SELECT rowid, signed FROM requests WHERE rowid > ? AND rowid <= ?
             AND length(fingerprint) >= ? AND signed IS NOT NULL"""
         return self._rows(query, after, last, _HASH_BYTES)
 
     async def destroy_fingerprints(self, transactions: Sequence[tuple[int, bytes]]) -> None:
-        """Overwrites the requests' hashes of some `next_transactions`. That of the route stays."""
+        """Overwrites the request hashes of a batch from `next_transactions`; route hashes stay."""
         await asyncio.gather(
             *(
                 self._write((_BLANK, (_HASH_BYTES, *transaction, _HASH_BYTES)))

@@ -170,7 +170,7 @@ class Imports:
         return self._waiting[planned]
 
     def _make_room(self, account: str) -> None:
-        others = [each for each in self._waiting.items() if each[0].account != account]
+        others = [entry for entry in self._waiting.items() if entry[0].account != account]
         self._waiting = dict(others[1 - PLANS_MAX :])
 
     @asynccontextmanager

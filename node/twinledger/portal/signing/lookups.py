@@ -77,7 +77,7 @@ class Standing:
 
 
 class _Rounds[Item, Answer]:
-    """Runs work for many callers at once. Those that arrive during a round share the next."""
+    """Runs work for many callers at once. Callers that arrive during a round share the next."""
 
     def __init__(self, work: Callable[[list[Item]], Awaitable[Answer]]) -> None:
         self._work = work

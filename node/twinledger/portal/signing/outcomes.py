@@ -71,12 +71,16 @@ async def wait_for_block(mirror: Mirror, height: int, seconds: float) -> bool:
 def _in_blocks(view: View, stored: Stored) -> TransactionReceipt | None:
     """Returns the receipt in the mirror's blocks, if any; raises Expired if none can come."""
     with suppress_codes(Code.TRANSACTION_NOT_FOUND):
-        it = chain.transaction(view, stored.transaction.id)
-        position = it.transaction_id, it.height, it.index
+        transaction = chain.transaction(view, stored.transaction.id)
+        position = transaction.transaction_id, transaction.height, transaction.index
         receipt = TransactionReceipt(
-            *position, it.outcome, tuple(it.events), it.block_time_us, firings=it.firings
+            *position,
+            transaction.outcome,
+            tuple(transaction.events),
+            transaction.block_time_us,
+            firings=transaction.firings,
         )
-        return replace(receipt, approvals=approval_runs(it.events, ()))
+        return replace(receipt, approvals=approval_runs(transaction.events, ()))
     has_expired = chain.block(view, view.height).time_us > stored.transaction.expires_at_us
     if has_expired and view.history_from <= stored.height + 1:
         raise Expired(f"transaction {stored.transaction.id.hex()}")

@@ -270,7 +270,7 @@ class Signer:
                 has_warned = True
 
     async def forget_erased(self) -> None:
-        """Destroys the hashes of some requests whose private values are erased or have expired."""
+        """Destroys the hashes of a batch of requests whose private values are erased or expired."""
         mirror = self._mirror
         erased = []
         if stored := self._store.next_transactions():

@@ -1,4 +1,4 @@
-"""Finds out who is asking, and later whether they still may."""
+"""Authenticates a request, and later checks that its login is still valid."""
 
 import asyncio
 import time

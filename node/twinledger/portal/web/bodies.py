@@ -1,4 +1,4 @@
-"""Answers that strangers may ask for often, so that each is compressed and hashed only once."""
+"""Responses that need no login and may be fetched often, each compressed and hashed only once."""
 
 import gzip
 import re

@@ -35,7 +35,7 @@ OPEN_OF_AN_ACCOUNT_MAX: Final = 48
 """The most requests, streams and websockets of one login at a time."""
 WRITES_OF_AN_ACCOUNT: Final = (2000, 0.0005)
 OPEN_WRITES_OF_AN_ACCOUNT_MAX: Final = 128
-"""The same for the writes to the API of a login that signs. They are counted apart."""
+"""The most open writes to the API of one login that signs. They are counted apart from reads."""
 BODY: Final = (4 << 20, 30.0)
 """The most bytes in the body of a request, and the seconds in which they must arrive."""
 STRANGERS_BODY: Final = (16 << 10, 5.0)

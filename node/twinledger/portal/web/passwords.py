@@ -56,7 +56,7 @@ class Passwords:
         Raises:
             LedgerError: LOGIN_REFUSED, LOGIN_THROTTLED or OVERLOADED.
         """
-        logins = {key: each for key, each in self._logins.all().items() if not each.is_token}
+        logins = {key: login for key, login in self._logins.all().items() if not login.is_token}
         login = logins.get(name)
         marked = login is not None and _is_mark_of(login, mark)
         familiar = marked or (address, login) in self._familiar

@@ -74,7 +74,7 @@ def forked() -> LedgerError:
 
 
 def _is_polling() -> bool:
-    return any(each.name.endswith(_POLLER) for each in threading.enumerate())
+    return any(thread.name.endswith(_POLLER) for thread in threading.enumerate())
 
 
 def _note_poller() -> None:

@@ -46,7 +46,7 @@ class Handshake:
 
 
 def probe(address: str, expected: Expected, own: Credential | None) -> Handshake:
-    """Tries a handshake as a channel with these arguments would; blocks for some seconds."""
+    """Tries a handshake as a channel with these arguments would; blocks for a few seconds."""
     try:
         with _connected(address, _context(own), _name(expected)) as tls:
             tls.settimeout(_ANSWER_SECONDS)
@@ -78,7 +78,7 @@ def explain(
         detail = f"{address} speaks plaintext, and this side TLS"
         return LedgerError(Code.TLS_MISSING, detail)
     if handshake.certificate not in expected:
-        wanted = " or ".join(describe(each) for each in expected)
+        wanted = " or ".join(describe(certificate) for certificate in expected)
         detail = f"{address} shows {describe(handshake.certificate)} instead of {wanted}"
         return LedgerError(Code.CERTIFICATE_MISMATCH, detail)
     if own is not None and handshake.disconnected:

@@ -149,7 +149,7 @@ def read_signing_key(
 
 
 def signing_key_in(file: KeyFile, purpose: Purpose, ask: AskPassphrase) -> tuple[str, SigningKey]:
-    """Does the same for a file that has been read."""
+    """Returns the owner's name and the Ed25519 key of a key file that has been read."""
     path = file.path
     stored = _unsealed(path, _decoded(file, purpose), ask)
     try:
@@ -176,7 +176,7 @@ def write_key(path: Path, key: StoredKey, passphrase: bytes | None = None) -> No
 
 
 def write_key_text(path: Path, text: str) -> None:
-    """Does the same for a file's text."""
+    """Writes `text` as a new key file that only its owner can read."""
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         durable.create(path, text.encode(), _FILE_MODE)

@@ -132,7 +132,7 @@ class NodeKeys:
             LedgerError: KEY_EXPOSED; CONFIG_INVALID, naming file and fault.
         """
         wanted = {WITNESS: record.witness_key, LOG: record.log_key}
-        return not self.are_of(record) and all(_file_of(folder, *each) for each in wanted.items())
+        return not self.are_of(record) and all(_file_of(folder, *entry) for entry in wanted.items())
 
     def are_of(self, record: Node | None) -> bool:
         """Returns whether a record names the witness key and the log key that are in use."""

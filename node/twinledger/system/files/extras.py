@@ -1,4 +1,4 @@
-"""Says what an installation lacks: an extra, with the command that adds it, or the platform."""
+"""Reports an unsupported platform, or a missing extra with the command that installs it."""
 
 import shlex
 import sys
@@ -82,7 +82,9 @@ def _install_command(extra: str) -> str:
         return "source scripts/environment"
     marker = f"; extra == '{extra}'"
     libraries = [
-        each.removesuffix(marker) for each in installed.requires or () if each.endswith(marker)
+        requirement.removesuffix(marker)
+        for requirement in installed.requires or ()
+        if requirement.endswith(marker)
     ]
     if (installed.read_text("INSTALLER") or "").strip() == "uv":  # its environments have no pip
         return shlex.join(["uv", "pip", "install", "--python", sys.executable, *libraries])

@@ -1,4 +1,4 @@
-"""Tells whether a file is there, and raises OSError if the disk does not tell.
+"""Tells whether a file exists, and raises OSError if that cannot be determined.
 
 ``Path.exists`` and its siblings answer False for every error. A node that took an unreadable file
 for an absent one would start afresh over its own data, a mirror would confirm an erasure, and an

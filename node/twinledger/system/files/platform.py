@@ -80,7 +80,7 @@ def sync(descriptor: int) -> None:
 
 
 def sync_data(descriptor: int) -> None:
-    """Does the same, but leaves out the file's times where that is faster."""
+    """Syncs a file's content to the disk, and leaves out its times where that is faster."""
     (getattr(os, "fdatasync", sync) if sys.platform == "linux" else sync)(descriptor)
 
 
@@ -374,7 +374,7 @@ def state_folder() -> Path:
 
 
 def cache_folder() -> Path:
-    """Does the same for what backups may leave out."""
+    """Returns the folder for this user's cached files, which backups may leave out."""
     return _user_folder("XDG_CACHE_HOME", "~/.cache")
 
 
@@ -503,7 +503,7 @@ def signal_this_process(number: int) -> None:
 
 
 def limit_memory(size: int) -> None:
-    """On Linux, limits this process's data to some bytes, and has a crash leave no core file."""
+    """On Linux, limits this process's data to `size` bytes, and has a crash leave no core file."""
     if sys.platform != "win32" and is_linux():
         import resource
 

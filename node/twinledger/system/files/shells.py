@@ -1,4 +1,4 @@
-"""Arguments as the user's shell passes them, and commands as it reads them."""
+"""Handles how shells pass arguments, and quotes commands for the user's shell."""
 
 import re
 import shlex

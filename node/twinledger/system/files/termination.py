@@ -1,4 +1,4 @@
-"""What a command must still do when SIGTERM or a closed terminal ends it."""
+"""Runs a command's clean-up when SIGTERM or a closed terminal ends it."""
 
 import os
 import signal

@@ -1,4 +1,4 @@
-"""Undoes what editors, shells and mail programs do to a file.
+"""Undoes the changes of encoding and line ends that editors, shells and mail programs make.
 
 They add a byte-order mark (Windows PowerShell also writes UTF-16), end lines with CRLF, and add or
 drop the last newline. Whatever reads a file that people save or mail passes it through here. The
@@ -52,7 +52,7 @@ def as_signed(raw: bytes, parse: Callable[[bytes], object]) -> bytes:
     # Not every `parse` checks signatures. CRLF in the body alone cannot be the work of a mail.
     bodies = [with_crlf] if untouched == with_crlf else []
     bodies += [body, with_crlf, untouched, body.lstrip(b"\n")]
-    candidates = (each + separator + signatures for each in dict.fromkeys(bodies))
+    candidates = (body + separator + signatures for body in dict.fromkeys(bodies))
     return _first_valid(candidates, parse) or plain
 
 
@@ -63,11 +63,11 @@ def as_written(raw: bytes, parse: Callable[[bytes], object]) -> bytes:
 
 def _binary_originals(raw: bytes) -> Iterator[bytes]:
     unmarked = raw.removeprefix(codecs.BOM_UTF8)
-    for each in dict.fromkeys((unmarked, unmarked.replace(b"\r\n", b"\n"))):
-        added = min(len(each) - len(each.rstrip(b"\r\n")), _ADDED_BYTES_MAX)
+    for content in dict.fromkeys((unmarked, unmarked.replace(b"\r\n", b"\n"))):
+        added = min(len(content) - len(content.rstrip(b"\r\n")), _ADDED_BYTES_MAX)
         for count in range(added + 1):
-            yield each[: len(each) - count]
-        yield each + b"\n"
+            yield content[: len(content) - count]
+        yield content + b"\n"
 
 
 def _first_valid(candidates: Iterator[bytes], parse: Callable[[bytes], object]) -> bytes | None:

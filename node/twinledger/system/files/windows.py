@@ -73,7 +73,7 @@ def move(source: Path, target: Path) -> None:
 
 def create_private(path: Path) -> int:
     """Creates a file for this user, the system and administrators, whatever its folder allows."""
-    entries = "".join(f"(A;;FA;;;{each})" for each in _trusted())
+    entries = "".join(f"(A;;FA;;;{trustee})" for trustee in _trusted())
     parse = _security.ConvertStringSecurityDescriptorToSecurityDescriptorW
     parsed = LPVOID()
     _check(parse(f"D:P{entries}", 1, byref(parsed), None))
@@ -217,7 +217,7 @@ class Pipe:
             content = content[os.write(self._descriptor, content) :]
 
     def recv(self, size: int) -> bytes:
-        """Returns at most so many bytes; none if the other side has left."""
+        """Returns at most `size` bytes; none if the other side has left."""
         while not has_input(self._descriptor):
             self._pause()
         return os.read(self._descriptor, size)

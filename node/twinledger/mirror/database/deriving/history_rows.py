@@ -75,8 +75,8 @@ class HistoryRows:
         if len(body.transactions) != len(body.receipts):
             raise LedgerError(Code.MALFORMED, f"block {height} lacks receipts or transactions")
         refusals: defaultdict[int, list[Refusal]] = defaultdict(list)
-        for each in body.refusals:
-            refusals[each.index].append(each)
+        for refused in body.refusals:
+            refusals[refused.index].append(refused)
         updates: list[Update] = []
         rejected = 0
         for index, (raw, encoded) in enumerate(zip(body.transactions, body.receipts, strict=True)):

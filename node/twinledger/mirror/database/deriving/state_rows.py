@@ -121,13 +121,14 @@ def _entry_key(name: str) -> Values:
 
 
 def _custody_entry(_key: Values, raw: bytes) -> list[Values]:
-    it = custody.CustodyEntry.decode(raw)
-    texts = storable(it.note), storable(it.reservation)
+    entry = custody.CustodyEntry.decode(raw)
+    texts = storable(entry.note), storable(entry.reservation)
     details = (
-        detail or None for detail in (*texts, it.seen, it.photo, it.photo_version, it.container)
+        detail or None
+        for detail in (*texts, entry.seen, entry.photo, entry.photo_version, entry.container)
     )
-    passage = it.kind.value, it.giver, it.receiver, it.since_us
-    return [(*passage, *details, *origin_columns(it.origin))]
+    passage = entry.kind.value, entry.giver, entry.receiver, entry.since_us
+    return [(*passage, *details, *origin_columns(entry.origin))]
 
 
 def _property(_key: Values, raw: bytes) -> list[Values]:
@@ -293,8 +294,17 @@ def _run(_key: Values, raw: bytes) -> list[Values]:
 
 
 def _fan_out(_key: Values, raw: bytes) -> list[Values]:
-    each = progress.FanOut.decode(raw)
-    return [(each.version, each.time_us, each.total, each.done, each.failed, each.finished)]
+    fan_out = progress.FanOut.decode(raw)
+    return [
+        (
+            fan_out.version,
+            fan_out.time_us,
+            fan_out.total,
+            fan_out.done,
+            fan_out.failed,
+            fan_out.finished,
+        )
+    ]
 
 
 def _acceptance_key(name: str) -> Values:

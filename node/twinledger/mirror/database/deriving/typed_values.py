@@ -21,7 +21,7 @@ from twinledger.mirror.database.values import TYPE_NAMES, storable
 ITEMS_MAX: Final = 1_000
 """The fields and members of one value that get rows. Those nearest to its top come first."""
 _NAME_BYTES_MAX: Final = 128 * ITEMS_MAX
-"""The same for the names that its rows repeat."""
+"""The most bytes of names that the rows of one value may repeat."""
 _FIELD_BYTES_MAX: Final = 512
 """PostgreSQL refuses long entries in an index."""
 _SIGN_BIT: Final = 1 << 63
@@ -168,20 +168,20 @@ def items_of(key: str, value: CanonicalValue) -> list[Item]:
     while pending:
         outer, in_list, container = pending.popleft()
         if isinstance(container, dict):
-            inner = ((f"{outer}/{_segment(name)}", each) for name, each in container.items())
+            inner = ((f"{outer}/{_segment(name)}", element) for name, element in container.items())
         else:
-            inner = ((outer, each) for each in container)
+            inner = ((outer, element) for element in container)
             in_list = True
-        for field, each in inner:
+        for field, item in inner:
             size = len(field.encode())
             name_bytes += len(key) + size
             if len(items) > ITEMS_MAX or name_bytes > _NAME_BYTES_MAX or size > _FIELD_BYTES_MAX:
                 cut.add(outer)
                 break
             members[field] += in_list or field in members  # two odd names can share a field
-            items.append(Item(field, members[field], typed(each)))
-            if isinstance(each, list | dict):
-                pending.append((field, in_list, each))
+            items.append(Item(field, members[field], typed(item)))
+            if isinstance(item, list | dict):
+                pending.append((field, in_list, item))
     return items + [Item(field, -1, Typed(Kind.CUT.value, "cut")) for field in sorted(cut)]
 
 

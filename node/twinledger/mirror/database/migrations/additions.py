@@ -161,7 +161,7 @@ def inherit_rights(connection: Connection, sources_by_name: Mapping[str, Sequenc
 
 
 def grant_column(connection: Connection, table: str, column: str, sources: Sequence[str]) -> None:
-    """Lets each role that may read anything of some tables or views read one more column."""
+    """Lets each role that may read any part of the relations `sources` read one more column."""
     if not is_sqlite(connection):
         grants = (grant for source in sources for grant in _rows(connection, _GRANTS, source))
         for role in {grant.role for grant in grants if grant.privilege_type == "SELECT"}:

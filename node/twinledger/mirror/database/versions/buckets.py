@@ -101,7 +101,7 @@ class Buckets:
     def store(
         self, stored: StoredTree | None, changes: Iterable[list[Change]], height: int
     ) -> Iterator[None]:
-        """Stores the pages that some changes give the stored tree of a later height.
+        """Stores the pages that `changes` give the stored tree of a later height.
 
         It yields after each short step.
         """

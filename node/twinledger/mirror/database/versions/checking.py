@@ -161,7 +161,7 @@ class _NewestTrees:
         self, height: int, passing: Iterable[tuple[bytes, bytes | None]], state_root: bytes
     ) -> bool:
         """Applies the versions of the next height, and returns whether all roots are right."""
-        derived = sorted([entry for each in passing for entry in _entries(*each)])
+        derived = sorted([entry for pair in passing for entry in _entries(*pair)])
         with typed_errors(SCRATCH_NAME):
             stored = self._scratch.execute(_OF_HEIGHT, (height,))
             for tree, rows in groupby(merge(stored, derived), itemgetter(0)):

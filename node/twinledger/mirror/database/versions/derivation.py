@@ -74,15 +74,15 @@ class Derivation:
         self.reach(height)
 
     def add_block(self, summary: Summary) -> list[bytes]:
-        """Adds the samples of the next block that has some, and returns the keys that they write.
+        """Adds the samples of the next block that has any, and returns the keys that they write.
 
         Until `reach`, their values are the derived ones even if this height has rows for them.
         """
         self.reach(summary.height - 1)
         with reading_block(summary.height):
             of_block = recordings(self._connection, summary, self._twin_id)
-            keys = list(chain.from_iterable([each.keys for each in of_block]))
-            self._load(chain(keys, [each.twin_key for each in of_block]))
+            keys = list(chain.from_iterable([recording.keys for recording in of_block]))
+            self._load(chain(keys, [recording.twin_key for recording in of_block]))
             for recording in of_block:
                 twin = recording.twin(self._values)
                 recording.write(self._values, twin, self._model(twin.model))

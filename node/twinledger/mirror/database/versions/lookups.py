@@ -1,4 +1,4 @@
-"""Finds the covered heights, and the rows of one.
+"""Finds the heights that stored versions cover, and the records at one such height.
 
 Every query takes a few steps in the index for each key, however many versions the key has.
 """
@@ -102,7 +102,7 @@ def heights_of_rows(
 
 
 def first_rows(connection: Connection, keys: Sequence[bytes], heights: range) -> dict[bytes, int]:
-    """Returns the height of each key's first row among some heights, or else their end."""
+    """Returns the height of each key's first row among `heights`, or else their end."""
     query = f"SELECT key, coalesce({_REPLACED}, ?) FROM wanted"
     return dict(for_keys(connection, keys, query, (heights.start, heights.stop - 1, heights.stop)))
 

@@ -1,4 +1,4 @@
-"""The stored state tree of the checkpoints, and subtrees that are made from it and some changes.
+"""The stored state tree of the checkpoints, and the subtrees that later changes make of it.
 
 A page has the 16 subtrees four levels below its node. Its first row has them all. Later rows have
 only those that a checkpoint changed, until so many have gathered that it is stored whole again.
@@ -42,7 +42,7 @@ class StoredTree(NamedTuple):
 
 
 class ChangedSubtree:
-    """The subtree below a node that has a stored page or no stored leaf, after some changes.
+    """The subtree below a node that has a stored page or no stored leaf, with changes applied.
 
     Attributes:
         pages: The pages on the paths of the changes, by node.
@@ -75,7 +75,7 @@ class ChangedSubtree:
         return rows
 
     def _read_paths(self, connection: Connection, tree: StoredTree, paths: Iterable[int]) -> None:
-        """Reads the stored pages on some paths, with one query for each level."""
+        """Reads the stored pages on `paths`, with one query for each level."""
         stored = self._stored
         nodes = [self._top]
         shift = MAX_DEPTH + 1 - self._top.bit_length()

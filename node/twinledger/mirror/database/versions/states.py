@@ -75,7 +75,9 @@ class PastState:
 
     def scan(self, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
         """Yields every key that begins with the prefix, with its value, ascending by bytes."""
-        if not any(each.startswith(prefix[: len(each)]) for each in PASSING):
+        if not any(
+            passing_prefix.startswith(prefix[: len(passing_prefix)]) for passing_prefix in PASSING
+        ):
             return self._rows.scan(prefix)
         if prefix.count(b"/") > 1 and not prefix.startswith(TWINS):
             derivation = self._of_twin(prefix)
@@ -83,7 +85,7 @@ class PastState:
             derivation = self._derivations.of_all(self._covered, self._height)
         keys = sorted([key for key in derivation.written if key.startswith(prefix)])
         derived = {key: derivation.value(key) for key in keys}
-        rows = (each for each in self._rows.scan(prefix) if each[0] not in derived)
+        rows = (entry for entry in self._rows.scan(prefix) if entry[0] not in derived)
         return iter(merge(rows, derived.items()))
 
     def _of_twin(self, key: bytes) -> Derivation:

@@ -55,7 +55,7 @@ def store_appended(
 def store_replayed(connection: Connection, blocks: Sequence[ReplayedBlock]) -> None:
     """Stores the writes of consecutive blocks at the start of a gap; ignores those beyond it."""
     first = blocks[0].header.height
-    gap = next((each for each in gaps(connection) if each.start == first), range(0))
+    gap = next((gap for gap in gaps(connection) if gap.start == first), range(0))
     blocks = blocks[: len(gap)]
     stored = subtrees.headers(connection, range(first, first + len(blocks)))
     if not gap or stored != [block.header.encode() for block in blocks]:
@@ -104,7 +104,7 @@ def cut(connection: Connection, height: int) -> None:
 
 
 def forget(connection: Connection, heights: range) -> None:
-    """Removes the versions of some heights. No range may go on after them."""
+    """Removes the versions of `heights`. No range may go on after them."""
     bounds = heights.start, heights.stop - 1
     for table in VERSION_TABLES:
         connection.execute(delete(table).where(table.c.height.between(*bounds)))
@@ -153,8 +153,8 @@ def _join_at(connection: Connection, height: int) -> None:
     The whole state with which it began shrinks to what its first block changed.
     """
     covered = covered_ranges(connection)
-    lower = next((each for each in covered if each.stop == height), None)
-    upper = next((each for each in covered if each.start == height), None)
+    lower = next((heights for heights in covered if heights.stop == height), None)
+    upper = next((heights for heights in covered if heights.start == height), None)
     if lower is None or upper is None:
         return
     checkpoints.settle_all(connection, lower, height - 1)

@@ -150,7 +150,7 @@ def _count_new(hours: Sequence[bytes], writes: Writes) -> tuple[int, int]:
 def summaries(
     connection: Connection, heights: range, *, only_passing: bool = False
 ) -> Iterator[Summary]:
-    """Yields the summaries of some heights. Blocks that release 1.1.0 stored have none."""
+    """Yields the summaries of `heights`. Blocks that release 1.1.0 stored have none."""
     start = heights.start
     while start < heights.stop:
         page: Sequence[Any] = query_rows(
@@ -161,7 +161,7 @@ def summaries(
 
 
 def kept_keys(connection: Connection, heights: range) -> Iterator[list[bytes]]:
-    """Yields the keys of the state tree that got rows at some heights, in parts."""
+    """Yields the keys of the state tree that got rows at `heights`, in parts."""
     for start in heights[::PAGE_KEYS]:
         rows = query_rows(connection, _KEPT, (start, min(start + PAGE_KEYS, heights.stop)))
         yield from (unpack_keys(packed) for (packed,) in rows)

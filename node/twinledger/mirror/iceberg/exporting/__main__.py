@@ -50,7 +50,9 @@ def _main() -> NoReturn:
     retry_seconds = _LOOK_SECONDS
     while True:
         is_busy = exporter.step()
-        connection.sendall(framed([LedgerError(it.code, it.detail) for it in exporter.errors]))
+        connection.sendall(
+            framed([LedgerError(error.code, error.detail) for error in exporter.errors])
+        )
         pa.default_memory_pool().release_unused()
         due_s = time.monotonic() + (retry_seconds if exporter.errors else every_seconds)
         longer_seconds = min(2 * retry_seconds, _RETRY_SECONDS_MAX)

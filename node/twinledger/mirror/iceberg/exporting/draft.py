@@ -98,12 +98,12 @@ class Draft:
         self.site.store.put(name, content)
 
     def replace(self, day: int, old: Iterable[LakeFile], new: Iterable[LakeFile]) -> None:
-        """Changes some files of a day."""
+        """Replaces the files `old` of a day with the files `new`."""
         gone = set(old)
         self.days[day] = [*(file for file in self.days[day] if file not in gone), *new]
 
     def condemn(self, files: Iterable[LakeFile]) -> None:
-        """Records at once that some committed files must be written again."""
+        """Records at once that the committed `files` must be written again."""
         if marked := {file: file._replace(damaged=True) for file in files if file.revision}:
             self.site.commit(Commit(self.state, self.state, [*marked.values()]))
             for old, new in marked.items():

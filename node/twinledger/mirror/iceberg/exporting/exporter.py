@@ -1,4 +1,4 @@
-"""The order of the jobs, their failures, and the deletion of files that no snapshot needs."""
+"""Runs the export jobs in order, records their failures, and deletes unused files."""
 
 import logging
 from collections.abc import Callable, Iterator
@@ -32,7 +32,7 @@ class Exporter:
     """Keeps the Iceberg tables up with a mirror. Call `step` until it has nothing to do.
 
     Attributes:
-        errors: Those of the last step. A failure of one job does not stop the others.
+        errors: The errors of the last step. A failure of one job does not stop the others.
     """
 
     def __init__(
@@ -62,7 +62,7 @@ class Exporter:
         return False
 
     def step(self) -> bool:
-        """Does some work, and returns whether more is ready at once."""
+        """Does a bounded amount of work, and returns whether more is ready at once."""
         site, is_busy = self._site, False
         surveys = bool(self.errors) or abs(site.clock_us() - self._survey_us) >= _SURVEY_US
         self.errors = []
@@ -140,7 +140,13 @@ class Exporter:
                 draft.tables[name] = Table(store, name, draft.state.lake_id)
             unused = sizes.keys() - table.own_files - {file.name for file in files}
             known = self._unused_since_us.get(name, {})
-            since_us = self._unused_since_us[name] = {it: known.get(it, now_us) for it in unused}
-            if due := {it for it in unused if it in uncommitted or now_us - since_us[it] > KEEP_US}:
+            since_us = self._unused_since_us[name] = {
+                file_name: known.get(file_name, now_us) for file_name in unused
+            }
+            if due := {
+                file_name
+                for file_name in unused
+                if file_name in uncommitted or now_us - since_us[file_name] > KEEP_US
+            }:
                 store.delete(name, due.__contains__)
-            uncommitted -= {each for each in uncommitted if each.startswith(name)}
+            uncommitted -= {file_name for file_name in uncommitted if file_name.startswith(name)}

@@ -1,4 +1,4 @@
-"""Keeps the private tables like the mirror's own lake, day by day, and purges what that erases."""
+"""Copies the mirror's own lake to the private tables, day by day, and purges what it erases."""
 
 import time
 from collections import defaultdict
@@ -84,7 +84,8 @@ class PrivateExport:
             # After a mere expiry, running jobs keep the replaced files of all other days.
             for name in draft.tables:
                 self._site.store.delete(
-                    name, lambda it: it not in kept if erases else it in expired
+                    name,
+                    lambda file_name: file_name not in kept if erases else file_name in expired,
                 )
             require_own(self._site.store, draft.state)  # an unmounted disk looks erased
         with lake_errors(self._folder):

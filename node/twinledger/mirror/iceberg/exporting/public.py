@@ -1,4 +1,4 @@
-"""Keeps the public tables up with the blocks: rebuilds damaged days, appends, and merges."""
+"""Updates the public tables from the blocks: rebuilds damaged days, appends, and merges."""
 
 import time
 from bisect import bisect_left
@@ -62,7 +62,7 @@ def _batch(draft: Draft, heights: range, end_s: float) -> tuple[pa.Table, range]
         with draft.site.reading() as connection:
             table, heights = public_rows.recorded(connection, heights)
         tables.append(table)
-        if sum(each.nbytes for each in tables) > _BATCH_BYTES or time.monotonic() > end_s:
+        if sum(table.nbytes for table in tables) > _BATCH_BYTES or time.monotonic() > end_s:
             break
     return pa.concat_tables(tables), heights
 
@@ -90,7 +90,7 @@ def _at_height(draft: Draft, tables: Iterable[pa.Table], height: int) -> Iterato
 
 
 def _correct(draft: Draft, day: int, slots: list[int], height: int) -> None:
-    """Writes a day's corrections again, and its files that may have some ascending slots."""
+    """Rewrites a day's corrections, and its files that may have any of the ascending `slots`."""
     for file in _of_day(draft, day, PUBLIC_SAMPLES):
         if bisect_left(slots, file.first_slot) < bisect_left(slots, file.last_slot + 1):
             rows = _at_height(draft, files.read_whole(draft.site.store, file), height)

@@ -133,11 +133,13 @@ class _Borrowing:
         omissions = {number: list[Omission]() for number in self._wanted}
         clipped = [
             part
-            for each in self._omissions
-            if each.segment in omissions
-            for part in self._wanted[each.segment].clip(each)
+            for omission in self._omissions
+            if omission.segment in omissions
+            for part in self._wanted[omission.segment].clip(omission)
         ]
-        whole, parts = self._lent(by_segment(each for each in clipped if each.code == MISSING))
+        whole, parts = self._lent(
+            by_segment(omission for omission in clipped if omission.code == MISSING)
+        )
         lent = by_segment(parts) | dict.fromkeys(whole, EVERYTHING)
         self._require_within(lent, files + self._corrections)
         for omission in clipped:
@@ -145,7 +147,7 @@ class _Borrowing:
                 omission.segment in lent and any(lent[omission.segment].clip(omission))
             ):
                 omissions[omission.segment].append(omission)
-        left_out = sorted(each for group in omissions.values() for each in group)
+        left_out = sorted(omission for group in omissions.values() for omission in group)
         if not (files or self._corrections) and left_out == sorted(self._missing):
             return
         totals = [
@@ -182,12 +184,12 @@ class _Borrowing:
                 omission.first_key, omission.last_key
             )
         ]
-        return [each for each in whole if each not in lacking], parts
+        return [segment for segment in whole if segment not in lacking], parts
 
     def _require_within(self, lent: dict[int, Ranges], files: list[File]) -> None:
         """Raises BAD_SEGMENT for a row outside the loan, which no dispute would drop."""
         store = self._work.store
-        partly = sorted(each for each in self._wanted if lent.get(each) is not EVERYTHING)
+        partly = sorted(segment for segment in self._wanted if lent.get(segment) is not EVERYTHING)
         leaves = f"SELECT DISTINCT segment, slot + time_us // {HOUR_US} % {HOURS}"
         for file in self._work.paced(files if partly else []):
             scanned = store.scan(Kind(file.kind), [file], among("segment", partly))
@@ -229,7 +231,9 @@ class _Borrowing:
         """Returns whether leaves are of this collection, and pass the judge if nobody here did."""
         if not self._is_foreign:
             named = [find_binding(state, slot) for slot in {slot_of(hour.key) for hour in hours}]
-            return all(it and it[2].collection == self._at.collection for it in named)
+            return all(
+                binding and binding[2].collection == self._at.collection for binding in named
+            )
         segments = defaultdict[int, list[Leaf]](list)
         for leaf in hours:
             parts = defaultdict[int, Leaf](partial(Leaf, leaf.key))
@@ -243,4 +247,6 @@ class _Borrowing:
             for number, part in parts.items():
                 segments[number].append(part)
         judge = partial(self._judge.leaves, state, self._at.day)
-        return not any(judge(self._entry(number), it)[1] for number, it in sorted(segments.items()))
+        return not any(
+            judge(self._entry(number), leaves)[1] for number, leaves in sorted(segments.items())
+        )

@@ -31,14 +31,14 @@ def writer_options(group: pa.Table, integers: Sequence[str], time: str) -> dict[
 def _cost(column: pa.Table, encoding: str | None) -> int:
     output = io.BytesIO()
     parquet.write_table(column, output, **_options(column, {column.column_names[0]: encoding}))
-    return output.tell() + _DELTA_PENALTY_BYTES * (encoding == _DELTAS)
+    return output.tell() + (_DELTA_PENALTY_BYTES if encoding == _DELTAS else 0)
 
 
 def _options(table: pa.Table, encodings: dict[str, str | None]) -> dict[str, Any]:
     return {
         "compression": "zstd",
         "use_dictionary": [name for name in table.column_names if not encodings.get(name)],
-        "column_encoding": {name: each for name, each in encodings.items() if each},
+        "column_encoding": {name: encoding for name, encoding in encodings.items() if encoding},
         "max_rows_per_page": _TRIAL_ROWS,  # DuckDB unpacks only the pages of a wanted series
         "store_schema": False,
     }

@@ -1,4 +1,4 @@
-"""Removes from the files what the member has lost, what has expired, and days to take again."""
+"""Removes rows from the lake: lost to the member, expired, or of days to be fetched again."""
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -45,7 +45,9 @@ def _erase_in(work: Work, file: File, slots: list[int]) -> None:
     query = f"SELECT 1 FROM {store.scan(Kind(file.kind), [file], among('slot', near))} LIMIT 1"
     if store.rows(query):
         erased = ints(near)
-        kept = (it.filter(pc.invert(pc.is_in(it["slot"], erased))) for it in store.read([file]))
+        kept = (
+            table.filter(pc.invert(pc.is_in(table["slot"], erased))) for table in store.read([file])
+        )
         new = store.rewrite(file, kept)
         with store.manifest.transaction():
             store.replace([file], new)
@@ -80,7 +82,7 @@ def expire(work: Work) -> None:
 
 
 def retake(work: Work, days: Mapping[DayId, int]) -> None:
-    """Drops all but so many first segments of some days. Queries see the others as pending."""
+    """Keeps only the given number of first segments of each day. Queries see others as pending."""
     with work.store.manifest.transaction(), recounting(work, days):
         for at, kept in days.items():
             if kept:
@@ -91,14 +93,14 @@ def retake(work: Work, days: Mapping[DayId, int]) -> None:
 
 @contextmanager
 def recounting(work: Work, days: Collection[DayId]) -> Iterator[None]:
-    """Derives totals and the targets of corrections anew, once some days have lost rows."""
+    """Derives totals and the targets of corrections anew, once `days` have lost rows."""
     store = work.store
     manifest = work.store.manifest
     changed = set(days)
-    for file in (it for at in days for it in manifest.files_of(Kind.CORRECTIONS, at)):
+    for file in (file for at in days for file in manifest.files_of(Kind.CORRECTIONS, at)):
         # The totals of an earlier binding may have had these corrections.
         earlier = "kind = ? AND day = ? AND first_slot < ?", Kind.SAMPLES, file.day, file.last_slot
-        changed.update(each.at for each in manifest.files(*earlier))
+        changed.update(file.at for file in manifest.files(*earlier))
     yield
     for at in changed:
         store.replace(figures.totals_with(store, at))
@@ -115,7 +117,7 @@ def recounting(work: Work, days: Collection[DayId]) -> Iterator[None]:
 def keep_rows(
     work: Work, at: DayId, kept: Callable[[pa.Table], pa.Table], from_height: int = 0
 ) -> None:
-    """Writes a day's files again with some of their rows; within `recounting`."""
+    """Rewrites a day's files with only the `kept` rows. Call it within `recounting`."""
     store, manifest = work.store, work.store.manifest
     for file in manifest.files_of(Kind.SAMPLES, at) + manifest.files_of(Kind.CORRECTIONS, at):
         if file.last_height >= from_height:
@@ -127,7 +129,7 @@ def _shorten(work: Work, at: DayId, segments: int) -> None:
     manifest = work.store.manifest
     last = ints([segments])[0]
     height = manifest.entry(at, segments).origin.height
-    keep_rows(work, at, lambda it: it.filter(pc.less_equal(it["segment"], last)), height)
+    keep_rows(work, at, lambda table: table.filter(pc.less_equal(table["segment"], last)), height)
     numbers = {"segments": "number", "omissions": "segment", "loans": "first_segment"}
     for table, column in numbers.items():
         manifest.run(f"DELETE FROM {table} WHERE {OF_DAY} AND {column} > ?", *at, segments)

@@ -1,4 +1,4 @@
-"""The lake's derived data: the sample that each correction meets, and totals.
+"""Derives the lake's totals, and the sample to which each correction applies.
 
 All of it runs within the caller's transaction, so no query sees a correction without its effect.
 """
@@ -28,7 +28,7 @@ _AT_MOMENT: Final = f"ON slot >> {SERIES_SHIFT} = series AND time_us = moment"
 
 
 def apply_corrections(work: Work, day: int, samples: list[File], corrections: list[File]) -> None:
-    """Matches anew the corrections at the series and times of some new files, which count already.
+    """Matches anew the corrections at the series and times of new files, which count already.
 
     A correction and its sample can be in two collections, and can arrive in any order.
     """
@@ -59,7 +59,7 @@ def apply_corrections(work: Work, day: int, samples: list[File], corrections: li
 def _match_part(
     work: Work, day: int, query: str, slots: dict[DayId, set[int]]
 ) -> dict[DayId, list[Any]]:
-    """Returns some corrections with their targets, and adds the slots that may have changed."""
+    """Returns a query's corrections with their targets, and adds slots that may have changed."""
     store = work.store
     result = defaultdict[DayId, list[Any]](list)
     if not (corrections := store.rows(f"FROM {query} ORDER BY {ORDER}")):
@@ -77,9 +77,9 @@ def _match_part(
         def binding(slot: int) -> tuple[DayId, object]:
             if (named := find_binding(state, slot)) is None:
                 raise LedgerError(Code.DATA_DAMAGED, "a sample has no binding")
-            it = named[2]
-            group = slot >> SERIES_SHIFT, it.from_us, it.is_held_by(work.member)
-            return DayId(it.collection, day), group
+            binding = named[2]
+            group = slot >> SERIES_SHIFT, binding.from_us, binding.is_held_by(work.member)
+            return DayId(binding.collection, day), group
 
         for row in _matched(samples, corrections, lambda slot: binding(slot)[1]):
             result[binding(row[0])[0]].append(row)
@@ -111,21 +111,23 @@ def _matched(
 def write_totals(
     store: Store, at: DayId, totals: Sequence[File], samples: Sequence[File]
 ) -> list[File]:
-    """Writes the totals over some files, without corrections."""
+    """Writes the totals over the given files, without corrections."""
     query = summed(store.scan(Kind.TOTALS, totals), store.scan(Kind.SAMPLES, samples))
     return store.write_query(Kind.TOTALS, at, f"FROM {query} ORDER BY slot")
 
 
 def sum_day(store: Store, at: DayId, recounted: Sequence[int] = ()) -> None:
-    """Adds a day's new samples to its totals, and counts some ascending slots afresh."""
+    """Adds a day's new samples to its totals, and counts the ascending slots `recounted` afresh."""
     manifest = store.manifest
     chosen = among("slot", recounted)
     files = manifest.files_of(Kind.SAMPLES, at)
-    fresh = [each for each in files if not each.is_summed]
+    fresh = [file for file in files if not file.is_summed]
     samples = store.scan(Kind.SAMPLES, fresh, f"NOT {chosen}")
     if recounted:
         near = [
-            it for it in files if it.first_slot <= recounted[-1] and it.last_slot >= recounted[0]
+            file
+            for file in files
+            if file.first_slot <= recounted[-1] and file.last_slot >= recounted[0]
         ]
         changes = manifest.files("kind = ? AND day = ?", Kind.CORRECTIONS, at.day)
         effects = store.scan(Kind.CORRECTIONS, changes, among("target_slot", recounted))

@@ -1,4 +1,4 @@
-"""Fetches segments, judges them, and adds what counts. Authors and collections take turns."""
+"""Fetches segments and stores their valid parts. Authors and collections take turns."""
 
 import logging
 import time
@@ -39,7 +39,7 @@ _RETRIES_MAX: Final = 2
 _ROUND_SECONDS: Final = 1.0
 _ROUND_BYTES: Final = 32 << 20
 _OMISSION_WEIGHT: Final = 256
-"""An omission counts as so many of the bytes of a round."""
+"""An omission counts as this many bytes of a round."""
 _LISTED_MAX: Final = 256
 _CHUNK_SAMPLES: Final = 16_384
 _JUDGES_MAX: Final = 256
@@ -55,7 +55,7 @@ _logger = logging.getLogger(__name__)
 
 
 class Ranges:
-    """The keys of one segment that some omissions stand for."""
+    """The keys of one segment that its omissions stand for."""
 
     def __init__(self, omissions: Iterable[Omission]) -> None:
         spans = sorted((omission.first_key, omission.last_key) for omission in omissions)
@@ -76,15 +76,21 @@ class Ranges:
         if first <= last:
             yield first, last
 
-    def clip(self, it: Omission) -> Iterator[Omission]:
+    def clip(self, omission: Omission) -> Iterator[Omission]:
         """Yields the parts of an omission that lie within them; a slot's refusal stays whole."""
-        start = bisect_right(self._lasts, it.first_key - 1)
-        end = bisect_right(self._firsts, it.last_key)
-        if start < end and it.code != MISSING and slot_of(it.first_key) == slot_of(it.last_key):
-            yield it
+        start = bisect_right(self._lasts, omission.first_key - 1)
+        end = bisect_right(self._firsts, omission.last_key)
+        if (
+            start < end
+            and omission.code != MISSING
+            and slot_of(omission.first_key) == slot_of(omission.last_key)
+        ):
+            yield omission
             return
         for first, last in zip(self._firsts[start:end], self._lasts[start:end], strict=True):
-            yield it._replace(first_key=max(first, it.first_key), last_key=min(last, it.last_key))
+            yield omission._replace(
+                first_key=max(first, omission.first_key), last_key=min(last, omission.last_key)
+            )
 
 
 EVERYTHING: Final = Ranges([Omission(0, "", MISSING, 0, INT_MAX, 0)])
@@ -108,7 +114,9 @@ def note_taken(work: Work, at: DayId, omissions: dict[int, list[Omission]]) -> N
             manifest.insert("omissions", (*at, *omission))
         where = f"WHERE {OF_DAY} AND number = ?"
         manifest.run(f"UPDATE segments SET version = ? {where}", version, *at, number)
-        if any(each.code == MISSING for each in left_out) or manifest.foreign_parts(at, number):
+        if any(omission.code == MISSING for omission in left_out) or manifest.foreign_parts(
+            at, number
+        ):
             retry_later(work, at, number, now_us)
         else:
             manifest.run(f"UPDATE segments SET retry_us = NULL {where}", *at, number)
@@ -278,7 +286,7 @@ class Intake:
     def _ends_loan(
         self, at: DayId, number: int, file: SegmentFile, missing: list[Omission], is_final: bool
     ) -> bool:
-        """Returns whether a copy has some of what the lake took from a seal in its place."""
+        """Returns whether a copy has any of what the lake took from a seal in its place."""
         if parts := self._manifest.foreign_parts(at, number):
             return is_final or _has_a_leaf(file, Ranges(parts))
         return not missing and (is_final or _has_a_leaf(file, EVERYTHING))
@@ -350,8 +358,11 @@ def _summarized(omissions: list[Omission], is_original: bool) -> list[Omission]:
                 omission
             )
     for code, group in by_code.items():
-        keys = min(it.first_key for it in group), max(it.last_key for it in group)
-        hours = reduce(or_, (it.hours for it in group), SUMMARIZED)
+        keys = (
+            min(omission.first_key for omission in group),
+            max(omission.last_key for omission in group),
+        )
+        hours = reduce(or_, (omission.hours for omission in group), SUMMARIZED)
         exact.append(Omission(group[0].segment, group[0].author, code, *keys, hours))
     return exact
 
@@ -380,7 +391,7 @@ def _has_a_leaf(file: SegmentFile, keys: Ranges) -> bool:
 
 
 def _chunks(file: SegmentFile) -> Iterator[tuple[list[Leaf], list[bytes]]]:
-    """Yields the leaves of some pages at a time, with the nodes of those that cannot be read."""
+    """Yields the leaves of a few pages at a time, with the nodes of those that cannot be read."""
     leaves = list[Leaf]()
     unreadable = list[bytes]()
     weight = 0

@@ -1,4 +1,4 @@
-"""The order of the lake's jobs: first what has arrived, then erasures, then seals and merges."""
+"""Runs the lake's jobs in order: new segments, then erasures, then seals and merges."""
 
 import time
 from collections.abc import Callable
@@ -85,7 +85,7 @@ class Keeper:
         self.work.store.close()
 
     def step(self) -> bool:
-        """Does some work, and returns whether more may be ready at once."""
+        """Does a bounded amount of work, and returns whether more may be ready at once."""
         work, is_busy = self.work, False
         work.store.check_suspect()
         try:
@@ -246,6 +246,8 @@ class Keeper:
         for (job, at), failure in list(work.failures.items()):
             if at and (not work.holds(at) or work.clock_us() > failure.retry_us + QUIET_US):
                 del work.failures[job, at]  # nothing needs that job any more
-        lasting = (it.problem for it in work.failures.values() if it.delay_us > SECOND_US)
+        lasting = (
+            failure.problem for failure in work.failures.values() if failure.delay_us > SECOND_US
+        )
         problem = next(lasting, work.quotas.problem)
         self._announce(News(head, replace(self._report, height=head.height, problem=problem)))

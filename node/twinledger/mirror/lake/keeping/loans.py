@@ -1,4 +1,4 @@
-"""Notes which parts of a day were taken from which seal, and drops only those when it must.
+"""Records which parts of a day came from which seal, so that only those parts need be dropped.
 
 The rest of that day came from its segments or from another seal, and may have no other copy.
 """
@@ -37,7 +37,7 @@ _ALL_KEYS: Final = (0, INT_MAX)
 def note(
     work: Work, at: DayId, seal: Seal, whole: Iterable[int], parts: Iterable[Omission]
 ) -> None:
-    """Notes that some whole segments, and some parts of others, come from a seal."""
+    """Notes that the segments `whole`, and `parts` of other segments, come from a seal."""
     spans = _spans(whole)
     spans += (
         [omission.segment, omission.segment, omission.first_key, omission.last_key]
@@ -67,10 +67,10 @@ def replace_arrived(work: Work, at: DayId, loan: Loan, arrived: set[int]) -> set
     """
     manifest = work.store.manifest
     spans = manifest.run(_SPANS, *at, loan.seal, loan.root)
-    segments = {it for first, last, *_ in spans for it in range(first, last + 1)}
+    segments = {segment for first, last, *_ in spans for segment in range(first, last + 1)}
     unasked = f"SELECT number FROM segments WHERE {OF_DAY} AND version AND retry_us IS NULL"
     with manifest.transaction():
-        for number in segments.intersection(it for (it,) in manifest.run(unasked, *at)):
+        for number in segments.intersection(segment for (segment,) in manifest.run(unasked, *at)):
             retry_later(work, at, number, work.now_us)
     replaced = Intake(work).retake(at, segments & arrived, partial(_release, work, at))
     return (arrived - segments) | replaced
@@ -147,7 +147,10 @@ def _drop(work: Work, at: DayId, spans: Iterable[Sequence[int]]) -> None:
                 parts[first].append(Omission(first, author, MISSING, keys[0], keys[1], entry.hours))
         hidden = set(manifest.hidden(at.collection))
         for omission in (
-            it for group in parts.values() for it in group if not is_hidden(it, hidden)
+            omission
+            for group in parts.values()
+            for omission in group
+            if not is_hidden(omission, hidden)
         ):
             manifest.insert("omissions", (*at, *omission))
             query = f"UPDATE segments SET missed_us = NULL, retry_us = ? WHERE {OF_DAY}"
@@ -177,8 +180,15 @@ def _without(whole: list[int], parts: dict[int, Ranges], table: pa.Table) -> pa.
         return table
     columns = table.select(["segment", "slot", "time_us"]).to_pydict().values()
     rows = enumerate(
-        (it, slot | time_us // HOUR_US % HOURS) for it, slot, time_us in zip(*columns, strict=True)
+        (segment, slot | time_us // HOUR_US % HOURS)
+        for segment, slot, time_us in zip(*columns, strict=True)
     )
     return table.take(
-        ints([row for row, (it, key) in rows if not (it in parts and parts[it].covers(key, key))])
+        ints(
+            [
+                row
+                for row, (segment, key) in rows
+                if not (segment in parts and parts[segment].covers(key, key))
+            ]
+        )
     )

@@ -1,4 +1,4 @@
-"""Fits the lake to a ledger from which a recovery has cut blocks off.
+"""Brings the lake in line with a ledger whose last blocks a recovery has removed.
 
 Nodes give up segments for a seal, and that seal can be cut off. So the lake may be the last copy of
 a day. It drops only the segments that the ledger has lost, and asks no node which those are.
@@ -47,7 +47,10 @@ def follow_other_chain(work: Work) -> None:
     with work.reading() as connection:
         days = map(DayId._make, manifest.run("SELECT collection, day FROM days"))
         common = {at: _common_segments(work, connection, at) for at in days}
-    erasing.retake(work, {at: it for at, it in common.items() if it < manifest.day(at).segments})
+    erasing.retake(
+        work,
+        {at: segments for at, segments in common.items() if segments < manifest.day(at).segments},
+    )
     erasing.erase_hidden(work, may_pause=False)  # half of an hour would pass for all of it
     with work.state() as state, manifest.transaction():
         _note_lost_erasures(work, state)
@@ -127,7 +130,7 @@ def ask_for_erased(work: Work, at: DayId) -> None:
         manifest.run(f"DELETE FROM omissions WHERE {OF_DAY} AND code = ?", *at, UNDONE)
         for omission in omissions:
             manifest.insert("omissions", (*at, *omission))
-        for number in {each.segment for each in omissions}:
+        for number in {omission.segment for omission in omissions}:
             retry_later(work, at, number, work.now_us)
         manifest.next_version()
 
@@ -135,7 +138,7 @@ def ask_for_erased(work: Work, at: DayId) -> None:
 def _segments_near(
     work: Work, at: DayId, slots: list[int]
 ) -> Iterator[tuple[SegmentEntry, list[int]]]:
-    """Yields each segment that is taken in, with those of some slots that lie in its range."""
+    """Yields each segment that is taken in, with the `slots` that lie in its range."""
     manifest = work.store.manifest
     for (number,) in manifest.run(f"SELECT number FROM segments WHERE {OF_DAY} AND version", *at):
         first, last = key_range((entry := manifest.entry(at, number)).root)

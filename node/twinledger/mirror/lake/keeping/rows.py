@@ -1,4 +1,4 @@
-"""Leaves as rows of Arrow tables, and back. Rows are ordered as a seal orders its samples."""
+"""Converts leaves to rows of Arrow tables, and back. Rows have the order of a seal's samples."""
 
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -90,7 +90,7 @@ def correction_table(leaves: Iterable[Leaf], heights: Mapping[int, int]) -> pa.T
 
 
 def table_of(kind: Kind, rows: Sequence[Sequence[object]]) -> pa.Table:
-    """Returns some rows as a table."""
+    """Returns `rows` as a table."""
     lists: Any = list(zip(*rows, strict=True))
     return pa.table(lists, schema=SCHEMAS[kind]) if rows else SCHEMAS[kind].empty_table()
 
@@ -108,7 +108,9 @@ def leaves_of(table: pa.Table) -> Iterator[Leaf]:
     times, values, segments = lists
     if table["json"].null_count < len(table):
         exact: Any = zip(values, table["type"].to_pylist(), table["json"].to_pylist(), strict=True)
-        values = [int(raw) if kind == "int" else sample_of(it, raw) for it, kind, raw in exact]
+        values = [
+            int(raw) if kind == "int" else sample_of(number, raw) for number, kind, raw in exact
+        ]
     runs = pc.run_end_encode(_keys(table))
     spans = pairwise([0, *runs.run_ends.to_pylist()])
     for key, (start, end) in zip(runs.values.to_pylist(), spans, strict=True):
@@ -116,7 +118,7 @@ def leaves_of(table: pa.Table) -> Iterator[Leaf]:
 
 
 def in_order(tables: Sequence[pa.Table]) -> pa.Table:
-    """Returns the rows of some tables in order. Those of one leaf and segment must be already."""
+    """Returns the rows of `tables` in order. The rows of each leaf and segment must be in order."""
     table = pa.concat_tables(tables)
     if not len(table):
         return table
@@ -156,5 +158,5 @@ def _rows_up_to(table: pa.Table, border: tuple[int, int, int]) -> int:
 
 
 def _sort_key(table: pa.Table, row: int) -> tuple[int, int, int]:
-    slot, time_us, segment = (table.column(each)[row].as_py() for each in range(3))
+    slot, time_us, segment = (table.column(index)[row].as_py() for index in range(3))
     return slot, time_us // HOUR_US, segment

@@ -1,4 +1,4 @@
-"""Makes a seal from the lake, and compares another's with it, one page at a time."""
+"""Makes a seal from the lake, and compares another member's seal with the lake, page by page."""
 
 import heapq
 import os
@@ -50,13 +50,13 @@ class Verdict(Enum):
     SAME = auto()
     FALSE = auto()
     OUTDATED = auto()
-    """It is true, but omits as missing some bytes that the lake has."""
+    """The seal is true, but omits as missing bytes that the lake has."""
     UNKNOWN = auto()
     """It has bytes that the lake misses."""
 
 
 def by_segment(omissions: Iterable[Omission]) -> dict[int, Ranges]:
-    """Returns the keys that some omissions stand for."""
+    """Returns the keys that `omissions` stand for, by segment."""
     grouped = defaultdict[int, list[Omission]](list)
     for omission in omissions:
         grouped[omission.segment].append(omission)
@@ -64,19 +64,21 @@ def by_segment(omissions: Iterable[Omission]) -> dict[int, Ranges]:
 
 
 def part_of(leaf: Leaf, ranges: dict[int, Ranges], *, inside: bool) -> Leaf:
-    """Returns what a seal's hour has within some keys of some segments, or outside them."""
+    """Returns what a seal's hour has within the key `ranges` of segments, or outside them."""
     named = ranges.keys() & {*leaf.segments, *(note[4] for note in leaf.notes)}
-    covered = {each for each in named if ranges[each].covers(leaf.key, leaf.key)}
+    covered = {segment for segment in named if ranges[segment].covers(leaf.key, leaf.key)}
     chosen = [(segment in covered) == inside for segment in leaf.segments]
     times_us, values, segments = (
-        list(compress(each, chosen)) for each in (leaf.times_us, leaf.values, leaf.segments)
+        list(compress(column, chosen)) for column in (leaf.times_us, leaf.values, leaf.segments)
     )
     notes = [note for note in leaf.notes if (note[4] in covered) == inside]
     return Leaf(leaf.key, times_us, values, segments, notes)
 
 
-def _covers(ranges: dict[int, Ranges], it: Omission) -> bool:
-    return it.segment in ranges and ranges[it.segment].covers(it.first_key, it.last_key)
+def _covers(ranges: dict[int, Ranges], omission: Omission) -> bool:
+    return omission.segment in ranges and ranges[omission.segment].covers(
+        omission.first_key, omission.last_key
+    )
 
 
 def _own_omissions(work: Work, at: DayId, segments: int, hidden: set[int]) -> list[Omission]:
@@ -92,7 +94,7 @@ def _own_omissions(work: Work, at: DayId, segments: int, hidden: set[int]) -> li
 def own_leaves(
     work: Work, at: DayId, segments: int, hidden: set[int], missing: Iterable[Omission] = ()
 ) -> Iterator[Iterator[Leaf]]:
-    """Yields the leaves of a seal of the lake as it is now, as if some parts were missing."""
+    """Yields the leaves of a seal of the lake as it is now, as if it lacked the parts `missing`."""
     limit_runs(work, at)
     store = work.store
     omissions = list(missing)
@@ -103,7 +105,9 @@ def own_leaves(
     def covered(tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
         for table in tables:
             kept = table.filter(pc.less_equal(table["segment"], segments))
-            yield from (kept.slice(it, _SLICE_ROWS) for it in range(0, len(kept), _SLICE_ROWS))
+            yield from (
+                kept.slice(start, _SLICE_ROWS) for start in range(0, len(kept), _SLICE_ROWS)
+            )
 
     # A correction that arrives in a pause replaces the day's file, so this reads a copy.
     corrections = store.read(store.manifest.files_of(Kind.CORRECTIONS, at))
@@ -169,7 +173,7 @@ class SealCopy:
             yield leaves
 
     def add_omissions(self, leaves: Iterable[Leaf], omissions: list[Omission]) -> None:
-        """Adds the omissions in some leaves to a list. Each must name a segment and its author."""
+        """Adds the omissions in `leaves` to a list. Each must name a segment and its author."""
         for leaf in leaves:
             if leaf.key == MISSING_KEY or leaf.key & PART_MASK == OMITTED_PART:
                 for omission in map(Omission.read, leaf.notes):

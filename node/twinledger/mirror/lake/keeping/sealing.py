@@ -21,7 +21,7 @@ QUIET_US: Final = HOUR_US // 6
 MISSING_WAIT_US: Final = DAY_US
 RUNNING_SEGMENTS_MIN: Final = 128
 _SAMPLES_FOR_SEGMENT: Final = 500
-"""Sealing so many samples costs less than taking in one small segment."""
+"""Sealing this many samples costs less than taking in one small segment."""
 _RESEAL_US_MAX: Final = 7 * DAY_US
 _STAGED_US: Final = 6 * HOUR_US
 
@@ -88,15 +88,17 @@ class Sealing:
         """Gives back what came from a seal that is discredited, or whose segments arrive."""
         work = self._work
         arrived = self._work.arrived.pop(at, set())
-        for loan in sorted(self._manifest.loans(at), key=lambda each: each.root):
+        for loan in sorted(self._manifest.loans(at), key=lambda loan: loan.root):
             seal = loan.source(record.seals)
             if not loan.root:  # version 1 mixed it with the lake's own segments
-                is_disputed = any(each.disputed for each in record.seals)
+                is_disputed = any(seal.disputed for seal in record.seals)
                 if is_disputed or arrived or (loan.is_foreign and not seal):
                     arrived = loans.replace_arrived(work, at, loan, arrived)
             if not (loan.root and seal):
                 continue
-            is_needless = any(loan.first_segment <= it <= loan.last_segment for it in arrived)
+            is_needless = any(
+                loan.first_segment <= segment <= loan.last_segment for segment in arrived
+            )
             if is_discredited(seal, work.member):
                 self._give_back(at, loan)
             elif loan.is_foreign and is_needless:
@@ -164,7 +166,7 @@ class Sealing:
             if seal is None or seal.number <= row.source_seal or is_discredited(seal, work.member):
                 # A node stops using another member's seal as soon as it has one of its segments.
                 returned = {row.source_seal} - {loan.seal for loan in self._manifest.loans(at)}
-                seal = next((each for each in record.seals if each.number in returned), None)
+                seal = next((seal for seal in record.seals if seal.number in returned), None)
             if seal and self._borrowed.get(at) != seal.root and may_borrow(work, at, seal):
                 borrow(work, at, seal)
                 self._borrowed[at] = seal.root
@@ -182,7 +184,7 @@ class Sealing:
         confirms = verdict is Verdict.SAME
         newest = self._record(at)
         is_open = newest is not None and any(
-            each.root == seal.root and not disputes(each, work.member) for each in newest.seals
+            other.root == seal.root and not disputes(other, work.member) for other in newest.seals
         )
         is_source = any(seal.number <= loan.seal for loan in self._manifest.loans(at))
         if is_open and not (confirms and (has_vouched or is_source)):
@@ -198,7 +200,7 @@ class Sealing:
         """Returns something that changes with what the lake has of a day's first segments."""
         newest = f"SELECT max(version) FROM segments WHERE {OF_DAY} AND number <= ?"
         omitted = f"SELECT count(*) FROM omissions WHERE {OF_DAY} AND segment <= ?"
-        return [self._manifest.value(each, *at, segments) for each in (newest, omitted)]
+        return [self._manifest.value(query, *at, segments) for query in (newest, omitted)]
 
     def _note_checked(self, at: DayId, root: bytes, segments: int, version: object) -> None:
         if self._version(at, segments) == version:  # or else late bytes came meanwhile
@@ -241,7 +243,9 @@ class Sealing:
             return True
         if not new:
             return False
-        first, oldest, newest = (manifest.entry(at, it).origin for it in (1, new[0], new[-1]))
+        first, oldest, newest = (
+            manifest.entry(at, segment).origin for segment in (1, new[0], new[-1])
+        )
         if oldest.height <= asked <= manifest.head.height:
             return True
         end_us = max((at.day + 1) * DAY_US, first.block_time_us)
@@ -263,7 +267,7 @@ class Sealing:
             with own_leaves(work, at, count, hidden) as leaves, path.open("r+b") as file:
                 root, digest, _ = write_file(leaves, file.write, SEAL)
             record = self._record(at)
-            if record is None or any(each.number >= number for each in record.seals):
+            if record is None or any(seal.number >= number for seal in record.seals):
                 return  # another mirror of this member was faster
             seal = SealDay(**at._asdict(), number=number, segments=count, root=root, file=digest)
             seal.digest, readers = (

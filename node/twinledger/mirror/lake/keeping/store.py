@@ -112,9 +112,9 @@ class Store:
         options = writer_options(first, _INTEGERS, "time_us")
         options["write_statistics"] = [*_INTEGERS]
         with path.open("r+b") as output:
-            with parquet.ParquetWriter(output, SCHEMAS[kind], **options) as it:
+            with parquet.ParquetWriter(output, SCHEMAS[kind], **options) as writer:
                 for group in chain([first], rest):
-                    it.write_table(group)
+                    writer.write_table(group)
                     rows += len(group)
                     for name, seen in (("slot", slots), ("time_us", times), ("height", heights)):
                         seen.extend(pc.min_max(group[name]).as_py().values())
@@ -187,7 +187,7 @@ class Store:
 
     @contextmanager
     def merging(self, files: list[File]) -> Iterator[Iterator[pa.Table]]:
-        """Yields the rows of some runs of a day in order, and pins these runs meanwhile."""
+        """Yields the rows of a day's runs `files` in order, and pins these runs meanwhile."""
         runs = runs_of(files)
         self.pinned |= runs.keys()
         try:
@@ -196,7 +196,7 @@ class Store:
             self.pinned -= runs.keys()
 
     def scan(self, kind: Kind, files: Sequence[File], condition: str = "true") -> str:
-        """Returns the query for the rows of some files. It must run before the next pause."""
+        """Returns the query for the rows of `files`. It must run before the next pause."""
         self._scanned.update((file.name, file) for file in files)
         return statements.scan(self.folder, kind, files, condition)
 
@@ -221,11 +221,11 @@ class Store:
         """
         self._scanned.clear()
         if is_idle:
-            self._dropped |= {each for each in self._created if not self._is_listed(each)}
+            self._dropped |= {path for path in self._created if not self._is_listed(path)}
             self._created.clear()
         if self._dropped and self.manifest.has_older_readers(wait_ms):
             return False
-        folders = {each.parent for each in self._dropped}
+        folders = {path.parent for path in self._dropped}
         for path in list(self._dropped):
             if not self._is_listed(path):  # its transaction may have failed
                 durable.destroy(path)
@@ -254,7 +254,7 @@ def _id_of(path: Path) -> int:
 
 
 def row_groups(tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
-    """Yields the same rows in tables of the size of a row group."""
+    """Yields the rows of `tables` in tables of the size of a row group."""
     waiting = []
     rows = 0
     size = 0

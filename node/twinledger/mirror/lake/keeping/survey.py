@@ -19,7 +19,7 @@ from twinledger.mirror.lake.node_calls import NodeCalls
 _SUMMARIES_MAX: Final = 2_000
 _CALLS_MAX: Final = 4
 _WAITING_MAX: Final = 10_000
-"""While so many segments of a collection wait, no further day of it is listed."""
+"""While this many segments of a collection wait, no further day of it is listed."""
 _JOB: Final = "list the segments of"
 
 
@@ -70,7 +70,7 @@ class Survey:
             for collection in self._work.collections:
                 yield from state.scan(day_key(collection, 0)[:-1])
         else:
-            for key in sorted(keys, key=lambda each: each.startswith(DAYS)):
+            for key in sorted(keys, key=lambda key: key.startswith(DAYS)):
                 yield key, state.get(key) or b""
 
     def _note_collection(self, state: StoredState, record: Collection) -> None:
@@ -98,7 +98,7 @@ class Survey:
             self._unlisted[at] = record, below
 
     def list_segments(self) -> bool:
-        """Asks for the entries of some days; returns whether any have come."""
+        """Asks for the entries of a batch of days; returns whether any have come."""
         work, manifest = self._work, self._manifest
         if not self._unlisted:
             return False

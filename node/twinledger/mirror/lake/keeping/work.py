@@ -73,7 +73,7 @@ class Work:
         pause: Lets urgent work run. Never call it in a transaction or with a state open.
         seen: The newest block whose state was read.
         expiry_us: The time by which days expire.
-        collections: Those that the member holds.
+        collections: The collections that the member holds.
         changed: The days whose record or files have changed since the keeper looked.
         borrowed: The day that is being taken from its seal.
         arrived: The segments that the node has got since a seal stood in for them.

@@ -1,4 +1,4 @@
-"""Has the gaps replayed while the mirror runs, and stores the results between its new blocks."""
+"""Replays the gaps while the mirror runs, and stores the results between new blocks."""
 
 import asyncio
 import logging

@@ -1,4 +1,4 @@
-"""Repairs the versions that a check has found unsound, and loses none that is true.
+"""Repairs the versions that a check has found unsound, and keeps every correct version.
 
 A false row spoils every height up to the next version of its key, but the rows around it are true,
 and may be the only copy left. So the rows of a height are replaced only by its replayed writes, and
@@ -46,7 +46,9 @@ def mend(database: Database, writer: Writer, unsound: Sequence[range]) -> Mendin
     replaced = list[range]()
     tried = set[int]()
     count = 1
-    while windows := _windows(database, [it for it in unsound if it.start not in tried], count):
+    while windows := _windows(
+        database, [heights for heights in unsound if heights.start not in tried], count
+    ):
         for heights in windows:
             tried.add(heights.start)
             with suppress_codes(Code.REPLAY_FAILED, Code.MIRROR_NOT_READY):
@@ -79,7 +81,7 @@ def spoils_the_present(connection: Connection) -> bool:
     states = PastState(connection, covered, height), StoredState(connection)
     with suppress_codes(Code.DATA_DAMAGED):
         return any(
-            one != other for one, other in zip_longest(*(state.scan(b"") for state in states))
+            entry != other for entry, other in zip_longest(*(state.scan(b"") for state in states))
         )
     return True
 
@@ -108,7 +110,7 @@ def _windows(database: Database, unsound: Sequence[range], count: int) -> list[r
         candidates = [
             range(heights.start, min(heights.start + count, heights.stop, size))
             for heights in unsound
-            if any(heights.start in each and max(heights.start - 1, 0) in each for each in covered)
+            if any(heights.start in span and max(heights.start - 1, 0) in span for span in covered)
         ]
         windows = (
             range(candidate.start, first_without_body(connection, candidate))
@@ -132,11 +134,11 @@ def _is_replayable(connection: Connection, heights: range, unsound: Sequence[ran
     if heights.start >= read_position(connection).next_height:
         return True  # no block has written these rows
     below = (span for span in covered_ranges(connection) if span.start < heights.start)
-    first = max((min(each.stop, heights.start) for each in below), default=0)
+    first = max((min(span.stop, heights.start) for span in below), default=0)
     failures = schema.replay_failures.c
     has_failed = select(failures.height).where(failures.height.between(first, heights[-1]))
     return (
-        not any(first - 1 in each for each in unsound)
+        not any(first - 1 in span for span in unsound)
         and first_without_body(connection, range(first, heights.stop)) == heights.stop
         and connection.scalar(has_failed.limit(1)) is None
     )

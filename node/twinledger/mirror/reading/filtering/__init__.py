@@ -1,4 +1,4 @@
-"""Filters on twins: what was typed, and what it means.
+"""Parses filters on twins, and resolves them against the registered models.
 
 Read in this order: `filters` (their text), `model_scope` and `declarations` (what models say),
 and `predicates` (their meaning).

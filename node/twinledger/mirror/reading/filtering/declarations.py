@@ -40,7 +40,7 @@ _cache: Final[dict[tuple[str, str, str], Declaration | None]] = {}
 
 
 def of_path(view: View, path: str, models: frozenset[str] | None) -> Declared:
-    """Returns the declarations of a path among some models, or among all."""
+    """Returns the declarations of a path among `models`, or among all models."""
     table = schema.models.c
     name = keys_of(path)[0].partition("/")[2]
     query = select(table.model_id, table.transaction_id)
@@ -60,7 +60,7 @@ def of_path(view: View, path: str, models: frozenset[str] | None) -> Declared:
                 _cache[transaction_id, model, name] = declaration
         if declaration is not None:
             result[declaration].add(model)
-    return {declaration: frozenset(each) for declaration, each in result.items()}
+    return {declaration: frozenset(model_ids) for declaration, model_ids in result.items()}
 
 
 def by_unit(declared: Declared) -> dict[str, frozenset[str]]:
@@ -97,7 +97,7 @@ def in_parts(parts: Mapping[str, Part], path: str) -> Declaration | None:
 
 
 def _past_lists(part: Part, keys: list[str | int]) -> tuple[Quantity, ComplexSchema]:
-    """Appends an index to some keys while they lead to a list, and returns what they lead to."""
+    """Appends an index to `keys` while they lead to a list, and returns what they lead to."""
     while (quantity := part.quantity_at(keys)).schema.HasField("complex"):
         inner = part.model.schemas[quantity.schema.complex]
         if not inner.HasField("array"):

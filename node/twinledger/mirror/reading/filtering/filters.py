@@ -102,7 +102,7 @@ class Condition:
 
 @dataclass(frozen=True, slots=True)
 class Filter:
-    """The twins that meet all of some requirements. Make it with `parse` or `parse_search`.
+    """Selects the twins that meet all its requirements. Make it with `parse` or `parse_search`.
 
     Attributes:
         id_parts: Texts that the id or the own name contains, in any case.

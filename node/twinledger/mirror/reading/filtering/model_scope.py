@@ -47,4 +47,6 @@ def _families(view: View) -> Families:
 def parents(view: View) -> dict[str, list[str]]:
     """Returns the models that each registered model extends directly."""
     query = select(schema.models.c.model_id, schema.models.c.extends)
-    return view.once(parents, lambda: {model: each.split() for model, each in view.rows(query)})
+    return view.once(
+        parents, lambda: {model: extends.split() for model, extends in view.rows(query)}
+    )

@@ -92,7 +92,7 @@ class Predicate(NamedTuple):
 
     @classmethod
     def of_kind(cls, path: str, kind: Kind) -> "Predicate":
-        """Returns the condition that a twin has a value of some kind at a path."""
+        """Returns the condition that a twin has a value of the given kind at a path."""
         return cls(path, (Comparison(kind),))
 
 
@@ -155,7 +155,7 @@ def _declared_meanings(
     if all(value != operand.value for _, value in declaration.names):
         folded = fold(operand.text)
         named = dict.fromkeys(value for name, value in declaration.names if name == folded)
-        yield from (typed(each) for each in named if type(each) is int or not is_ordering)
+        yield from (typed(operand) for operand in named if type(operand) is int or not is_ordering)
     number, unit = read_measure(operand.text) or (0, "")
     if unit and declaration.unit and (change := conversion(unit, declaration.unit)):
         yield typed(change.value(float(number)))

@@ -21,7 +21,7 @@ from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.series import units
 from twinledger.mirror.reading.sql import bindings, large_values, rights, sample_values
 from twinledger.mirror.reading.sql.aliases import Sql
-from twinledger.mirror.reading.sql.bindings import Bound
+from twinledger.mirror.reading.sql.bindings import ReadableSeries
 from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.sql.private import changes, gaps
@@ -102,14 +102,15 @@ def page(
     if paging.position:
         start = (literal(n, column.type) for n, column in zip(paging.position, _ORDER, strict=True))
         query = query.where(_CHANGE.height <= paging.position[0], tuple_(*_ORDER) < tuple_(*start))
-    rows = view.rows(query.order_by(*(each.desc() for each in _ORDER)).limit(limit + 1))
+    rows = view.rows(query.order_by(*(column.desc() for column in _ORDER)).limit(limit + 1))
     private = _private_series(paging.view, twin_id, name, period)
-    entries = [(tuple(getattr(row, each.name) for each in _ORDER), row) for row in rows]
+    entries = [(tuple(getattr(row, column.name) for column in _ORDER), row) for row in rows]
     entries += changes.newest(paging.view, private, period, paging.position, limit + 1)
     listed, last = split(sorted(entries, key=itemgetter(0), reverse=True), limit, itemgetter(0))
-    public = iter(of_rows(view, [it for _, it in listed if not isinstance(it, Correction)]))
+    public = iter(of_rows(view, [row for _, row in listed if not isinstance(row, Correction)]))
     items = [
-        of_private(view, it) if isinstance(it, Correction) else next(public) for _, it in listed
+        of_private(view, correction) if isinstance(correction, Correction) else next(public)
+        for _, correction in listed
     ]
     if after or not view.has_private_series:
         return paging.page(items, last)
@@ -124,7 +125,7 @@ def page(
 
 def _private_series(
     view: View, twin_id: str | None, name: str | None, period: Period
-) -> list[Bound]:
+) -> list[ReadableSeries]:
     series = changes.corrected(view, period) if twin_id is None else bindings.of_twin(view, twin_id)
     return [bound for bound in series if name is None or bound.key == SERIES_PREFIX + name]
 

@@ -96,19 +96,22 @@ def rank(
     twins = _grouped(entries, lambda share: (share.twin_id, share.member))
     members = _grouped(entries, lambda share: (share.member,)) if holding.group_by else {}
     every = _grouped(shares, lambda share: (share.twin_id, share.member))
-    first = sorted(twins, key=lambda it: order(it, twins[it]))[:limit]
-    leading = sorted(members, key=lambda it: order(it, members[it]))
+    first = sorted(twins, key=lambda group_key: order(group_key, twins[group_key]))[:limit]
+    leading = sorted(members, key=lambda group_key: order(group_key, members[group_key]))
     return Ranking(
-        tuple(_twin(view, every[each], entries) for each in first),
+        tuple(_twin(view, every[group_key], entries) for group_key in first),
         *(len(twins), view.height, unit, warnings, unranked, merged(lacking)),
-        tuple(_member({share: entries[share] for share in members[each]}) for each in leading),
+        tuple(
+            _member({share: entries[share] for share in members[group_key]})
+            for group_key in leading
+        ),
     )
 
 
 def _candidates(view: View, where: Filter, holding: Holding) -> list[str]:
     ids = Selection.of(view, where).ids()
     query = ids.where(*holding.may_include(ids.selected_columns[0])).limit(SHARES_MAX + 1)
-    twin_ids = sorted(each for (each,) in view.rows(query))
+    twin_ids = sorted(twin_id for (twin_id,) in view.rows(query))
     check_count(len(twin_ids))
     return twin_ids
 
@@ -131,13 +134,17 @@ def _entries(
     private = figures.private.series
     for key, ids in figures.holders.items():
         numbers = Numbers(view, key, figures.boolean)
-        holders = {it for (it,) in view.rows(ids)}
+        holders = {twin_id for (twin_id,) in view.rows(ids)}
         own = {(share.twin_id, share.period): share for share in shares if share.twin_id in holders}
         inside = windows.figures(numbers, [*own], private)
-        result |= {own[it]: Entry(it[0], key, bucket) for it, bucket in inside.items()}
+        result |= {own[window]: Entry(window[0], key, bucket) for window, bucket in inside.items()}
         if is_counter:
             _check_counters(len(own))
-            ends = {(it[0], ranking.end_of(it[1])): own[it] for it in own if it not in inside}
+            ends = {
+                (window[0], ranking.end_of(window[1])): own[window]
+                for window in own
+                if window not in inside
+            }
             for end, bucket in windows.figures(numbers, [*ends], private).items():
                 if buckets.has_numbers(numbers, end[0], Period.of(None, end[1].from_us)):
                     result[ends[end]] = Entry(end[0], key, replace(bucket, count=0))
@@ -163,13 +170,13 @@ def _in_one_unit(
         _check_counters(len(entries))
         buckets.check_counter_samples(sum(entry.figures.count for entry in entries.values()))
     histories = []
-    for period, shares in _grouped(entries, lambda it: it.period).items():
+    for period, shares in _grouped(entries, lambda share: share.period).items():
         part = figures._replace(period=period)
-        by_twin = {each.twin_id: each for each in shares}
-        of_period = part.histories([entries[each] for each in shares], is_counter=is_counter)
-        histories += [(by_twin[each[0].twin_id], part, each) for each in of_period]
+        by_twin = {share.twin_id: share for share in shares}
+        of_period = part.histories([entries[share] for share in shares], is_counter=is_counter)
+        histories += [(by_twin[history[0].twin_id], part, history) for history in of_period]
     units = {(share.twin_id, own[0].unit) for share, _, own in histories}
-    unit, notes = ranking.common_unit(Counter(it for _, it in units), wanted, may_differ=False)
+    unit, notes = ranking.common_unit(Counter(unit for _, unit in units), wanted, may_differ=False)
     result = dict[Share, Entry]()
     doubts = defaultdict[str, buckets.Doubts](buckets.Doubts)
     for share, part, own in histories:
@@ -185,11 +192,11 @@ def _in_one_unit(
 
 def _gaps(figures: Figures, shares: Sequence[Share]) -> dict[Gap, set[str]]:
     """Returns what the reader lacks of private series within the shares."""
-    by_twin = _grouped(shares, lambda it: it.twin_id)
+    by_twin = _grouped(shares, lambda share: share.twin_id)
     result = defaultdict[Gap, set[str]](set)
     lacking = gaps.of_fleet(figures.view, figures.private.series.values(), figures.period)
     for gap, twin_ids in lacking.items():
-        for share in (each for twin_id in twin_ids for each in by_twin[twin_id]):
+        for share in (share for twin_id in twin_ids for share in by_twin[twin_id]):
             if part := share.period.within(Period(gap.from_us, gap.to_us)):
                 result[replace(gap, from_us=part.from_us, to_us=part.to_us)].add(share.twin_id)
     return result
@@ -198,7 +205,9 @@ def _gaps(figures: Figures, shares: Sequence[Share]) -> dict[Gap, set[str]]:
 def _without_figures(
     figures: Figures, ranked: set[str], lacking: Mapping[Gap, set[str]]
 ) -> list[tuple[UnrankedReason, list[str]]]:
-    absent = {it for ids in figures.holders.values() for (it,) in figures.view.rows(ids)} - ranked
+    absent = {
+        twin_id for ids in figures.holders.values() for (twin_id,) in figures.view.rows(ids)
+    } - ranked
     closed = {
         twin_id for gap, twin_ids in lacking.items() if gap.kind in _CLOSED for twin_id in twin_ids
     }
@@ -217,11 +226,11 @@ def _total(parts: Iterable[Bucket]) -> Bucket:
 
 
 def _twin(view: View, shares: Sequence[Share], entries: Mapping[Share, Entry]) -> RankedTwin:
-    own = {each: entries[each] for each in shares if each in entries}
+    own = {share: entries[share] for share in shares if share in entries}
     parts = [ranking.ranked_twin(view, share.period, entry) for share, entry in own.items()]
     first = parts[0]
-    whole = _total(each.figures for each in own.values())
-    times = [it for span in (twin.span for twin in parts) if span for it in astuple(span)]
+    whole = _total(entry.figures for entry in own.values())
+    times = [time_us for span in (twin.span for twin in parts) if span for time_us in astuple(span)]
     authors = sorted({name for twin in parts for name in twin.reporters.authors})
     return replace(
         first,
@@ -231,7 +240,7 @@ def _twin(view: View, shares: Sequence[Share], entries: Mapping[Share, Entry]) -
         reporters=Reporters(tuple(authors), all(twin.reporters.complete for twin in parts)),
         unconverted=_as_recorded(parts, whole.count),
         corrections=sum(
-            corrections.count_in(view, first.id, first.key, it.period) for it in shares
+            corrections.count_in(view, first.id, first.key, share.period) for share in shares
         ),
         member=shares[0].member,
     )
@@ -244,9 +253,9 @@ def _as_recorded(parts: Sequence[RankedTwin], count: int) -> Unconverted | None:
         twin.unconverted or Unconverted((twin.unit,), twin.min, twin.max, twin.sum, twin.mean)
         for twin in parts
     ]
-    units = {name: None for it in own for name in it.units}
-    total = sum(it.sum for it in own)
-    extremes = min(it.min for it in own), max(it.max for it in own)
+    units = {name: None for part in own for name in part.units}
+    total = sum(part.sum for part in own)
+    extremes = min(part.min for part in own), max(part.max for part in own)
     return Unconverted(tuple(units), *extremes, total, total / max(count, 1))
 
 

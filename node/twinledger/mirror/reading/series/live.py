@@ -1,4 +1,4 @@
-"""The new and the late samples of some twins' private series, for live streams."""
+"""Finds the new and the late samples of private series, for live streams."""
 
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Mapping, Sequence
@@ -20,7 +20,7 @@ from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.series import corrections
 from twinledger.mirror.reading.series.corrections import CorrectedSample
 from twinledger.mirror.reading.sql import bindings
-from twinledger.mirror.reading.sql.bindings import Bound
+from twinledger.mirror.reading.sql.bindings import ReadableSeries
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.sql.private import changes, gaps, log
 from twinledger.mirror.reading.view import View
@@ -60,9 +60,9 @@ class Awaited(NamedTuple):
 
     Attributes:
         sent: The leaves and the corrections that it has sent of each.
-        due: Those of which the lake has got more.
+        due: The transactions of which the lake has got more.
         version: The lake's version up to which `due` is complete.
-        given_up: The first of those for which the last batch had no room.
+        given_up: The first of the transactions for which the last batch had no room.
     """
 
     sent: Mapping[Cursor, set[Hashable]] = {}
@@ -75,7 +75,7 @@ NOTHING_AWAITED: Final = Awaited()
 
 
 def warnings(view: View, twin_ids: Sequence[str], *, is_wanted: bool) -> Iterator[str]:
-    """Yields which private series a stream of some twins, or of all, leaves out."""
+    """Yields which private series a stream of `twin_ids`, or of all twins, leaves out."""
     series = [bound for twin_id in twin_ids for bound in bindings.of_twin(view, twin_id)]
     if is_wanted:
         _require_lake(view, series)
@@ -85,7 +85,7 @@ def warnings(view: View, twin_ids: Sequence[str], *, is_wanted: bool) -> Iterato
         yield f"Private samples that are for other readers are left out: {some_of(closed)}."
 
 
-def _require_lake(view: View, series: Sequence[Bound]) -> None:
+def _require_lake(view: View, series: Sequence[ReadableSeries]) -> None:
     if any(bindings.needs_extra(view, bound.bindings) for bound in series):
         raise gaps.extra_needed()
 
@@ -104,7 +104,7 @@ def after(
     Raises:
         LedgerError: ANSWER_TOO_LARGE or MISSING_EXTRA.
     """
-    every = [bound for each in {*twin_ids} for bound in bindings.of_twin(view, each)]
+    every = [bound for twin_id in {*twin_ids} for bound in bindings.of_twin(view, twin_id)]
     _require_lake(view, every)
     if not (series := [bound for bound in every if bound.readable]):
         return [], end, NOTHING_AWAITED
@@ -139,7 +139,7 @@ def _cursor_of(origin: Origin) -> Cursor:
 class _Batch:
     """Collects updates, without the parts that a stream has sent."""
 
-    def __init__(self, view: View, series: list[Bound], awaited: Awaited) -> None:
+    def __init__(self, view: View, series: list[ReadableSeries], awaited: Awaited) -> None:
         self._view = view
         self._series = {bound.number: bound for bound in series}
         self._earlier = awaited.sent
@@ -163,9 +163,9 @@ class _Batch:
                 own = self._update(self._series[row.slot >> SERIES_SHIFT], origin)
                 own.times_us.append(row.time_us)
                 own.values.append(values.sample_of(row.number, row.json))
-        for position, each in reversed(changed):
-            if start < _cursor_of(each.origin) <= end:
-                self._add_correction(position, each)
+        for position, change in reversed(changed):
+            if start < _cursor_of(change.origin) <= end:
+                self._add_correction(position, change)
         for bound, origin, gap in gaps.omitted(view, series, range(previous + 1, end.height + 1)):
             if start < _cursor_of(origin) <= end:
                 self._update(bound, origin).gaps.append(gap)
@@ -191,10 +191,13 @@ class _Batch:
         )
         if len(changed) > ROWS_MAX:
             raise LedgerError(Code.ANSWER_TOO_LARGE, _TOO_MANY)
-        for position, it in reversed(changed):
-            is_of_late = it.target_height == at.height and (it.time_us, it.series.number) in late
-            if is_of_late and at < _cursor_of(it.origin) <= reached:
-                self._add_correction(position, it)
+        for position, late_change in reversed(changed):
+            is_of_late = (
+                late_change.target_height == at.height
+                and (late_change.time_us, late_change.series.number) in late
+            )
+            if is_of_late and at < _cursor_of(late_change.origin) <= reached:
+                self._add_correction(position, late_change)
 
     def updates(self) -> list[PrivateUpdate]:
         """Returns them in order, each with the doubts about its days."""
@@ -217,17 +220,17 @@ class _Batch:
         given_up = min(self._missing - result.keys(), default=None)
         return Awaited(result, (*due,), self._view.lake.version, given_up)
 
-    def _add_correction(self, position: Hashable, it: changes.Correction) -> None:
-        if self._is_new(it.origin, position):
-            own = self._update(it.series, it.origin)
-            own.corrections.append(corrections.of_private(self._view, it))
+    def _add_correction(self, position: Hashable, correction: changes.Correction) -> None:
+        if self._is_new(correction.origin, position):
+            own = self._update(correction.series, correction.origin)
+            own.corrections.append(corrections.of_private(self._view, correction))
 
     def _is_new(self, origin: Origin, part: Hashable) -> bool:
         """Notes a part as sent, and returns whether no earlier batch had it."""
         self._sent[at := _cursor_of(origin)].add(part)
         return part not in self._earlier.get(at, ())
 
-    def _update(self, bound: Bound, origin: Origin) -> PrivateUpdate:
+    def _update(self, bound: ReadableSeries, origin: Origin) -> PrivateUpdate:
         if (key := (_cursor_of(origin), bound.number)) not in self._updates:
             name = bound.key.removeprefix(SERIES_PREFIX)
             self._updates[key] = PrivateUpdate(bound.twin_id, name, origin)

@@ -49,7 +49,7 @@ class PastValue(NamedTuple):
 
 
 def keys_holding(paths: Iterable[str]) -> list[str]:
-    """Returns the properties and series that could hold some paths, which may lead into maps."""
+    """Returns the properties and series that could hold `paths`, which may lead into maps."""
     return sorted({key for path in paths for key in leaf_keys(path)})
 
 

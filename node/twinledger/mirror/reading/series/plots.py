@@ -1,4 +1,4 @@
-"""What a picture of a value over time needs: its buckets, its readings, and how they arrived."""
+"""Queries for a chart of a value over time: its buckets, its readings, and how they arrived."""
 
 from bisect import bisect_right
 from collections.abc import Sequence
@@ -156,7 +156,7 @@ def _replaced(view: View, chart: Chart, period: Period) -> tuple[Replaced, ...]:
 
 
 def time_of_recent(view: View, twin_id: str, path: str, count: int) -> int | None:
-    """Returns the time from which on a path has so many values; None if it has fewer."""
+    """Returns the time from which on a path has `count` values; None if it has fewer."""
     key = samples.readable_key(view, view.twin(twin_id), path)
     if key is None:
         return None
@@ -164,7 +164,7 @@ def time_of_recent(view: View, twin_id: str, path: str, count: int) -> int | Non
     times = rows.of(twin_id, rows.table.c.time_us).order_by(rows.table.c.time_us.desc())
     if log := Log.of(view, twin_id, key):
         recent: list[int] = [
-            it[0] for it in (*log.last(ALWAYS, count), *view.rows(times.limit(count)))
+            row[0] for row in (*log.last(ALWAYS, count), *view.rows(times.limit(count)))
         ]
         return sorted(recent)[-count] if len(recent) >= count else None
     time_us: int | None = view.scalar(times.offset(count - 1).limit(1))
@@ -193,7 +193,9 @@ def _every(view: View, chart: Chart, period: Period) -> list[Reading]:
     rows = [*view.rows(_query(numbers, chart.twin_id, period))]
     if log := Log.of_numbers(numbers, chart.twin_id):
         private = log.first(period, EXAMINED_MAX)
-        rows += [(*each.arrival, each.number, log.origin(each).block_time_us) for each in private]
+        rows += [
+            (*sample.arrival, sample.number, log.origin(sample).block_time_us) for sample in private
+        ]
         rows.sort(key=itemgetter(0))
     marks = arrivals.marks(view, chart.twin_id, chart.key, rows)
     return [Reading(row[0], row[3], row[4], *mark) for row, mark in zip(rows, marks, strict=True)]

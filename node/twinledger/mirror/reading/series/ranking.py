@@ -143,10 +143,10 @@ def rank(
     absentees = Absentees(view, path, where, period, holders, boolean, ranked_among, private)
     unranked = absentees.find(order.total)
     warnings += (*absentees.warnings(unranked), *absentees.renamed_warning())
-    bounds = (each for each in (from_us, to_us) if each is not None)
+    bounds = (time_us for time_us in (from_us, to_us) if time_us is not None)
     needs_values = by is Statistic.INCREASE or boolean or view.is_past
     needs_values |= any(not is_series(entry.key) for entry in order.entries)
-    needs_values |= any(each.reason is UnrankedReason.NO_VALUES for each in unranked)
+    needs_values |= any(twin.reason is UnrankedReason.NO_VALUES for twin in unranked)
     if needs_values or not order.total or any(bound % HOUR_US for bound in bounds):
         warnings += arrivals.missing_in(view, period)
     return _answer(figures, order._replace(warnings=warnings), unit, unranked)
@@ -219,7 +219,7 @@ def latest_us(
 
 
 def is_a_value(view: View, name: str, where: Filter) -> bool:
-    """Returns whether any twin that meets a filter has a readable value of some name."""
+    """Returns whether any twin that meets a filter has a readable value called `name`."""
     return bool(Selection.of(view, where).having(Predicate(name)).count(1))
 
 
@@ -231,7 +231,7 @@ def holders_of(view: View, path: str, where: Filter) -> Iterator[tuple[str, Sele
         is_unindexed = view.is_past or bindings.holders(view, key)
         ids = (selection if is_unindexed else selection.having(Predicate(key))).ids()
         has = partial(selection.moment.has, ids.selected_columns[0])
-        ids = ids.where(has([key]), *(~has([each]) for each in keys[:index]))
+        ids = ids.where(has([key]), *(~has([earlier_key]) for earlier_key in keys[:index]))
         yield key, select(ids.cte().prefix_with("MATERIALIZED"))
 
 
@@ -248,7 +248,7 @@ def units_in_use(view: View, holders: dict[str, Select[Any]]) -> set[str]:
 
 
 class Figures(NamedTuple):
-    """The figures of some twins in a period."""
+    """The figures of a set of twins in a period."""
 
     view: View
     holders: dict[str, Select[Any]]
@@ -270,9 +270,9 @@ class Figures(NamedTuple):
         series = self.private.series
         sign = 1 if ascending else -1
         entries = [Entry(name, series[name].key, bucket, unit) for name, bucket in private.items()]
-        entries += [each for each in public.entries if each.twin_id not in private]
+        entries += [entry for entry in public.entries if entry.twin_id not in private]
         first = heapq.nsmallest(
-            limit, entries, key=lambda it: (sign * getattr(it.figures, by), it.twin_id)
+            limit, entries, key=lambda entry: (sign * getattr(entry.figures, by), entry.twin_id)
         )
         return _Order(first, public.total - both.total + len(private))
 
@@ -312,7 +312,7 @@ class Figures(NamedTuple):
         entries, total, *_ = self.first(Statistic.COUNT, most, ascending=True)
         closing = list[Entry]()
         if is_counter and not self.boolean and total <= most:
-            closing = self._only_closing({each.twin_id for each in entries}, most + 1)
+            closing = self._only_closing({entry.twin_id for entry in entries}, most + 1)
             entries = [*entries, *closing]
             total = total + len(closing)
         if total > most:
@@ -324,21 +324,23 @@ class Figures(NamedTuple):
                 raise LedgerError(Code.BAD_REQUEST, detail)
             entries = self.first(by, limit, ascending=ascending).entries
         if is_counter:
-            buckets.check_counter_samples(sum(each.figures.count for each in entries))
-            counters = self.private.among(each.twin_id for each in entries).series.values()
+            buckets.check_counter_samples(sum(entry.figures.count for entry in entries))
+            counters = self.private.among(entry.twin_id for entry in entries).series.values()
             fleet.readings(self.view, counters, self.period, boolean=self.boolean)
         histories = [*self.histories(entries, is_counter=is_counter)]
         counts = Counter(entry.unit for entry, _, _ in histories)
         unit, warnings = common_unit(counts, wanted, may_differ=is_comparable)
         results = [self.converted(*history, unit or history[0].unit) for history in histories]
-        converted = sorted((entry for entry, _ in results), key=lambda each: each.twin_id)
-        converted.sort(key=lambda each: getattr(each.figures, by) or 0, reverse=not ascending)
-        doubts = {entry.twin_id: each for entry, each in results}
+        converted = sorted((entry for entry, _ in results), key=lambda entry: entry.twin_id)
+        converted.sort(key=lambda entry: getattr(entry.figures, by) or 0, reverse=not ascending)
+        doubts = {entry.twin_id: doubts for entry, doubts in results}
         warnings += tuple(samples.counter_warnings(doubts, self.counter_kind))
-        return _Order(converted[:limit], total, warnings, frozenset(it.twin_id for it in closing))
+        return _Order(
+            converted[:limit], total, warnings, frozenset(entry.twin_id for entry in closing)
+        )
 
     def ranked_among(self, closing: frozenset[str], twin_ids: Sequence[str]) -> frozenset[str]:
-        """Returns those of some twins that have a figure, and the `closing` ones."""
+        """Returns the twins among `twin_ids` that have a figure, and the `closing` ones."""
         order = self._among(twin_ids).first(Statistic.COUNT, len(twin_ids), ascending=True)
         return closing.union(entry.twin_id for entry in order.entries)
 
@@ -388,7 +390,7 @@ class Figures(NamedTuple):
         """Yields each entry with its own unit, the eras of its numbers, and a counter's reach."""
         for key in self.holders:
             numbers = Numbers(self.view, key, self.boolean)
-            of_key = {each.twin_id: each for each in entries if each.key == key}
+            of_key = {entry.twin_id: entry for entry in entries if entry.key == key}
             if is_counter:  # so that the lake is read once for all, and not for each twin
                 numbers.logged(*buckets.counter_needs((*of_key,), self.period, STORED.versions))
             by_twin = units.eras_by_twin(self.view, [*of_key], key)

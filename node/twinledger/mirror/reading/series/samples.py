@@ -367,7 +367,7 @@ def _with_corrections(numbers: Numbers, twin_id: str, bucket: Bucket, period: Pe
 
 
 def counter_warnings(doubts: Mapping[str, Doubts], kind: CounterKind | None) -> Iterator[str]:
-    """Yields the warnings about the increases of some twins' counters."""
+    """Yields the warnings about the increases of the counters in `doubts`."""
     for event, text in _EVENTS.items():
         cases = {
             name: doubt
@@ -446,7 +446,7 @@ def _last_reports(
 
 
 def _were_recorded_by(view: View, twin_id: str, versions: range, authors: list[str]) -> bool:
-    """Returns whether nobody else recorded samples in some versions; False for too many."""
+    """Returns whether nobody else recorded samples in `versions`; False for too many."""
     update = schema.updates.c
     others = select(update.version).filter_by(
         twin_id=twin_id, kind=EventKind.SAMPLES_RECORDED.value

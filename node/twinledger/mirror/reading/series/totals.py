@@ -41,7 +41,7 @@ class SeriesTotals:
     """The totals that the ledger itself keeps of a series.
 
     Attributes:
-        totals: Those of the whole range.
+        totals: The totals of the whole range.
         periods: The months, days, hours and parts of hours that make it up, in order.
         height: The height at which they were read.
         buckets: The totals of each day, week or month, if that was asked for.
@@ -89,10 +89,10 @@ def of_series(
     parts = tuple(_parts(view, twin_id, series, period, hourly=hourly))
     buckets = tuple(combined([*_parts(view, twin_id, series, span)]) for span in ranges)
     if log := Log.of(view, twin_id, SERIES_PREFIX + series):
-        parts, buckets = (tuple(_with_private(log, each, period)) for each in (parts, buckets))
+        parts, buckets = (tuple(_with_private(log, totals, period)) for totals in (parts, buckets))
     whole = combined(parts)
     texts = gaps.warnings(lacking) + warnings(view, twin_id, series, whole)
-    if any(time_us % HOUR_US for each in (period, *ranges) for time_us in each):
+    if any(time_us % HOUR_US for span in (period, *ranges) for time_us in span):
         texts += arrivals.missing_in(view, period, twin_id)
     return SeriesTotals(twin_id, series, whole, parts, view.height, buckets, texts, lacking)
 
@@ -151,7 +151,7 @@ def _of_holding(
 
 def _with_private(log: Log, parts: Sequence[Totals], period: Period) -> Iterator[Totals]:
     """Yields the totals of a period's parts with their private samples."""
-    rows = log.between([each.from_us for each in parts], period) if parts else ()
+    rows = log.between([part.from_us for part in parts], period) if parts else ()
     figures: dict[int, tuple[Any, ...]] = {row[0]: (*row[1:5], row[5] or 0.0) for row in rows}
     for totals in parts:
         changes = log.changes(Period(totals.from_us, totals.to_us))

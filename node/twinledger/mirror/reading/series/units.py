@@ -71,8 +71,8 @@ def eras_of(view: View, twin_id: str, key: str) -> list[Era]:
 def as_written(view: View, values: Mapping[str, Value]) -> dict[str, Value]:
     """Replaces the units of twins' present models by those in which their values were written."""
     result = dict(values)
-    for key in {each.key for each in values.values() if each.unit}:
-        twin_ids = [twin_id for twin_id, each in values.items() if each.unit and each.key == key]
+    for key in {value.key for value in values.values() if value.unit}:
+        twin_ids = [twin_id for twin_id, value in values.items() if value.unit and value.key == key]
         for twin_id, eras in eras_by_twin(view, twin_ids, key).items():
             value = values[twin_id]
             if len(eras) > 1 and (value.version is not None or value.segment_height):
@@ -101,14 +101,14 @@ def eras_in(numbers: Numbers, twin_id: str, eras: Sequence[Era], period: Period)
     version = rows.table.c.version
     within = period.includes(rows.table.c.time_us)
     query = rows.of(twin_id, func.min(version), func.max(version)).where(within)
-    used = [index_at(eras, each) for each in numbers.view.row(query) if each is not None]
+    used = [index_at(eras, version) for version in numbers.view.row(query) if version is not None]
     if log := Log.of_numbers(numbers, twin_id):
         used += [index_at(eras, log.model_version(height)) for height in log.heights(period)]
     return eras[min(used) : max(used) + 1] if used else eras[-1:]
 
 
 def versions_of(eras: Sequence[Era], used: Sequence[Era]) -> range:
-    """Returns the versions that lie in some adjacent eras."""
+    """Returns the versions that lie in the adjacent eras `used`."""
     following = (era.version for era in eras if era.version > used[-1].version)
     return range(0 if used[0] == eras[0] else used[0].version, next(following, INT_MAX))
 
@@ -128,12 +128,14 @@ def change_warning(twin_id: str, eras: Sequence[Era], result: str) -> tuple[str,
 
 
 def conversions_to(unit: str, units: Iterable[str], subject: str) -> dict[str, Conversion]:
-    """Returns the conversion from each of some units, or raises UNIT_MISMATCH."""
+    """Returns the conversion from each of `units`, or raises UNIT_MISMATCH."""
     result = {}
-    for each in units:
-        if (change := conversion(each, unit)) is None:
-            raise LedgerError(Code.UNIT_MISMATCH, f"{subject} has values in {each}, not in {unit}")
-        result[each] = change
+    for other_unit in units:
+        if (change := conversion(other_unit, unit)) is None:
+            raise LedgerError(
+                Code.UNIT_MISMATCH, f"{subject} has values in {other_unit}, not in {unit}"
+            )
+        result[other_unit] = change
     return result
 
 

@@ -58,9 +58,9 @@ _RESTRICTED: Final = "Only twins that this identity may see are ranked."
 
 def other_kinds_warning(result: Ranking, path: str) -> Iterator[str]:
     """Yields the sentence about the twins without a warning, for where `unranked` is not shown."""
-    for each in result.unranked:
-        if each.reason is UnrankedReason.OTHER_KIND:
-            count = f"{'' if each.complete else 'at least '}{plural(each.count, 'twin')}"
+    for unranked in result.unranked:
+        if unranked.reason is UnrankedReason.OTHER_KIND:
+            count = f"{'' if unranked.complete else 'at least '}{plural(unranked.count, 'twin')}"
             yield f"Not ranked, since their kind has no {path}: {count}."
 
 
@@ -87,7 +87,9 @@ class Absentees(NamedTuple):
 
     def find(self, ranked: int) -> tuple[Unranked, ...]:
         """Returns the twins without a figure, given the number of those that have one."""
-        counts = (select(func.count()).select_from(it.subquery()) for it in self.holders.values())
+        counts = (
+            select(func.count()).select_from(query.subquery()) for query in self.holders.values()
+        )
         groups = [*self._of_holders()] if sum(map(self.view.scalar, counts)) > ranked else []
         by_reason = {reason: set[str]() for reason in UnrankedReason}
         all_groups = [*groups, *self.known, *self._of_others()]
@@ -96,7 +98,7 @@ class Absentees(NamedTuple):
         cut = {reason for reason, twin_ids in all_groups if len(twin_ids) > COUNTED_MAX}
         if UnrankedReason.OTHER_KIND in cut:  # these are looked for among the same twins
             cut |= {UnrankedReason.UNREADABLE, UnrankedReason.PRIVATE}
-        if absent := sorted({each for _, twin_ids in groups for each in twin_ids}):
+        if absent := sorted({twin_id for _, twin_ids in groups for twin_id in twin_ids}):
             with_figures = self.ranked_among(absent)
             for members in by_reason.values():
                 members.difference_update(with_figures)
@@ -126,7 +128,7 @@ class Absentees(NamedTuple):
             yield _RESTRICTED
 
     def renamed_warning(self) -> Iterator[str]:
-        """Yields a sentence if a migration may have left some of a twin's period out of its figure.
+        """Yields a sentence if a migration may have left part of a twin's period out of its figure.
 
         That is so if the twin has samples in the period of a series that a migration may have
         dropped, from a model that lacked the ranked series.
@@ -141,7 +143,7 @@ class Absentees(NamedTuple):
             texts = had.with_only_columns(change.text).distinct().limit(COUNTED_MAX)
             parts = {model: models.parts(model) for (model,) in view.rows(texts)}
             name = key.removeprefix(SERIES_PREFIX)
-            with_it = [set(each) for each in parts.values() if name in each]
+            with_it = [set(part_names) for part_names in parts.values() if name in part_names]
             kept = set.intersection(*with_it) if with_it else set()
             for model, own in parts.items():
                 dropped = (e for e in own.values() if e.kind == "telemetry" and e.path not in kept)
@@ -205,7 +207,7 @@ class Absentees(NamedTuple):
         had_values = self._first(ids, or_(*(self._had(key, twin_id, ids) for key in keys)))
         series = next(filter(is_series, keys), None)
         declared = declarations.of_path(view, series, None) if series else {}
-        models = {model for each in declared.values() for model in each}
+        models = {model for model_ids in declared.values() for model in model_ids}
         name = (series or "").removeprefix(SERIES_PREFIX)
         parts = ((model, models_of(view).parts(model).get(name)) for model in sorted(models))
         awaiting = [model for model, part in parts if part and part.kind == "telemetry"]
@@ -221,11 +223,13 @@ class Absentees(NamedTuple):
     def _kinds(self, selection: Selection) -> list[str]:
         """Returns the models and labels that declare or hold the path, with all their versions."""
         declared = declarations.of_path(self.view, self.path, None)
-        models = {model for each in declared.values() for model in each}
+        models = {model for model_ids in declared.values() for model in model_ids}
         for ids in self.holders.values():
             model = selection.moment.field(ids.selected_columns[0], "model")
             held = select(ids.add_columns(model.label("model")).subquery().c.model).distinct()
-            models.update(each for (each,) in self.view.rows(held.limit(COUNTED_MAX)) if each)
+            models.update(
+                model_id for (model_id,) in self.view.rows(held.limit(COUNTED_MAX)) if model_id
+            )
         names = {short_name(name) for name in models}
         families = (model_scope.family_of(self.view, name) for name in names)
         return sorted(models.union(*families))[:COUNTED_MAX]
@@ -260,4 +264,4 @@ class Absentees(NamedTuple):
 
     def _first(self, ids: Select[Any], *conditions: Sql) -> list[str]:
         query = ids.where(*conditions).order_by(ids.selected_columns[0]).limit(COUNTED_MAX + 1)
-        return [each for (each,) in self.view.rows(query)]
+        return [twin_id for (twin_id,) in self.view.rows(query)]

@@ -32,16 +32,16 @@ from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.id_lists import listed_ids
 from twinledger.mirror.reading.view import View
 
-_ORIGIN, _NUMBER, _RESTRICTED = (encode(it)[1:] for it in ("origin", "number", "restricted"))
+_ORIGIN, _NUMBER, _RESTRICTED = (encode(name)[1:] for name in ("origin", "number", "restricted"))
 """Keys in the maps of records, where they have no tag."""
 
 
-class Bound(NamedTuple):
+class ReadableSeries(NamedTuple):
     """A private series as one reader has it.
 
     Attributes:
         number: Its slots without their last `SERIES_SHIFT` bits.
-        bindings: Those that had begun at the view's height, as they are now, `narrowed`.
+        bindings: The bindings begun by the view's height, as they are now, `narrowed`.
         readable: The positions of those that the reader may read, and this mirror holds.
     """
 
@@ -63,8 +63,8 @@ class Bound(NamedTuple):
         ]
 
 
-def slots_of(series: Iterable[Bound]) -> list[int]:
-    """Returns the readable slots of some series."""
+def slots_of(series: Iterable[ReadableSeries]) -> list[int]:
+    """Returns the readable slots of all `series`."""
     return [bound.slot(position) for bound in series for position in bound.readable]
 
 
@@ -73,24 +73,24 @@ def may_be_private(view: View, key: str) -> bool:
     return view.has_private_series and is_series(key)
 
 
-def find(view: View, twin_id: str, key: str) -> Bound | None:
+def find(view: View, twin_id: str, key: str) -> ReadableSeries | None:
     """Returns a twin's private series; None if it is none, or if access rules hide it."""
 
-    def load() -> Bound | None:
+    def load() -> ReadableSeries | None:
         record = find_private_series(view.state, twin_id, key.removeprefix(SERIES_PREFIX))
         twin = record and find_private_twin(view.state, twin_id)
         if not (record and twin and view.visibility.reads(TwinId(twin_id), key)):
             return None
         begun, readable = _access(view, record.bindings)
         number = _number(twin.number, record.number)
-        return Bound(twin_id, key, number, begun, readable) if begun else None
+        return ReadableSeries(twin_id, key, number, begun, readable) if begun else None
 
     if not may_be_private(view, key):
         return None
-    return view.once((Bound, twin_id, key, view.height), load)
+    return view.once((ReadableSeries, twin_id, key, view.height), load)
 
 
-def of_twin(view: View, twin_id: str) -> list[Bound]:
+def of_twin(view: View, twin_id: str) -> list[ReadableSeries]:
     """Returns what `find` does for each series of a twin, by name."""
     return [bound for key in keys_of_twin(view, twin_id) if (bound := find(view, twin_id, key))]
 
@@ -101,29 +101,33 @@ def keys_of_twin(view: View, twin_id: str) -> list[str]:
     return [SERIES_PREFIX + name for name in sorted(twin.series)] if twin else []
 
 
-def of_slots(view: View, slots: Iterable[int]) -> list[Bound]:
-    """Returns what `find` does for each series that has one of some slots."""
+def of_slots(view: View, slots: Iterable[int]) -> list[ReadableSeries]:
+    """Returns the `ReadableSeries` of each series that has one of `slots`."""
     firsts = sorted({slot >> SERIES_SHIFT << SERIES_SHIFT for slot in slots})
     named = filter(None, (find_binding(view.state, slot) for slot in firsts))
-    return [it for twin_id, name, _ in named if (it := find(view, twin_id, SERIES_PREFIX + name))]
+    return [
+        series
+        for twin_id, name, _ in named
+        if (series := find(view, twin_id, SERIES_PREFIX + name))
+    ]
 
 
-def of_twins(view: View, key: str, ids: Select[Any]) -> list[Bound]:
+def of_twins(view: View, key: str, ids: Select[Any]) -> list[ReadableSeries]:
     """Returns what `find` does for each twin of a query for ids."""
     return [*_of_twins(view, key, ids)] if may_be_private(view, key) else []
 
 
-def among(view: View, key: str, twin_ids: Sequence[str]) -> list[Bound]:
-    """Returns what `find` does for each of some twins."""
+def among(view: View, key: str, twin_ids: Sequence[str]) -> list[ReadableSeries]:
+    """Returns the private series `key` of each of `twin_ids`, as `find` does."""
     return of_twins(view, key, listed_ids(view, twin_ids)) if may_be_private(view, key) else []
 
 
-def of_key(view: View, key: str) -> list[Bound]:
+def of_key(view: View, key: str) -> list[ReadableSeries]:
     """Returns what `find` does for every twin."""
     return view.once((of_key, key, view.height), lambda: among(view, key, holders(view, key)))
 
 
-def _of_twins(view: View, key: str, ids: Select[Any]) -> Iterator[Bound]:
+def _of_twins(view: View, key: str, ids: Select[Any]) -> Iterator[ReadableSeries]:
     twin_id = ids.selected_columns[0]
     name = key.removeprefix(SERIES_PREFIX)
     series = _series_record(view, twin_id, key)
@@ -133,7 +137,7 @@ def _of_twins(view: View, key: str, ids: Select[Any]) -> Iterator[Bound]:
     with closing(streamed(view.connection, query)) as batches:
         for batch in batches:
             refuse_when_late(view.connection)
-            for each, raw_series, raw_twin in batch:
+            for row_twin_id, raw_series, raw_twin in batch:
                 # Decoding would take most of the time, and a fleet's records begin alike.
                 if (head := raw_series[: raw_series.rindex(_ORIGIN)]) not in known:
                     record = PrivateSeries.decode(name, raw_series)
@@ -141,7 +145,7 @@ def _of_twins(view: View, key: str, ids: Select[Any]) -> Iterator[Bound]:
                 position, begun, readable = known[head]
                 if begun:
                     number = _number(_twin_number(raw_twin), position)
-                    yield Bound(each, key, number, begun, readable)
+                    yield ReadableSeries(row_twin_id, key, number, begun, readable)
 
 
 def holders(view: View, key: str) -> list[str]:
@@ -152,21 +156,24 @@ def holders(view: View, key: str) -> list[str]:
         ending = f"/{key}".encode()
         query = select(name).where(name > PRIVATE_SERIES, name < PRIVATE_SERIES + b"\xff")
         query = query.where(func.substr(name, func.length(name) - len(ending) + 1) == ending)
-        ids = (each[len(PRIVATE_SERIES) : -len(ending)].decode() for (each,) in view.rows(query))
+        ids = (
+            state_key[len(PRIVATE_SERIES) : -len(ending)].decode()
+            for (state_key,) in view.rows(query)
+        )
         return [identifier for identifier in ids if "/" not in identifier]
 
     return view.once((holders, key), load) if may_be_private(view, key) else []
 
 
 def keys_by_twin(view: View, ids: Select[Any] | list[str]) -> Iterator[tuple[str, str]]:
-    """Yields some twins with each private series that access rules do not hide."""
+    """Yields the twins `ids` with each private series that access rules do not hide."""
     if not view.has_private_series:
         return
     (twin_id,) = (listed_ids(view, ids) if isinstance(ids, list) else ids).subquery().c
-    for each, raw in view.rows(select(twin_id, _twin_record(view, twin_id))):
+    for private_twin_id, raw in view.rows(select(twin_id, _twin_record(view, twin_id))):
         for name in PrivateTwin.decode(raw).series if raw else ():
-            if view.visibility.whole or view.visibility.reads_series(each, name):
-                yield each, SERIES_PREFIX + name
+            if view.visibility.whole or view.visibility.reads_series(private_twin_id, name):
+                yield private_twin_id, SERIES_PREFIX + name
 
 
 def is_private(view: View, twin_id: Sql, key: str) -> Sql:
@@ -180,7 +187,7 @@ def lacks_lake(view: View) -> bool:
 
 
 def needs_extra(view: View, bindings: Iterable[SeriesBinding]) -> bool:
-    """Returns whether only those libraries keep one of some bindings from the reader."""
+    """Returns whether only those libraries keep one of `bindings` from the reader."""
     if (lake := view.lake_access) is None or lake.is_installed:
         return False
     return any(_is_due(view, lake.member, binding) for binding in bindings)

@@ -115,7 +115,7 @@ def _public_buckets(
         return
 
     def of_one(part: Period) -> list[Need]:
-        singles = (Need(twin_id, each) for name, each in pieces(part, totals=totals) if not name)
+        singles = (Need(twin_id, piece) for name, piece in pieces(part, totals=totals) if not name)
         return [*singles, *first_and_last(twin_id, part)]
 
     def splits_hour(hour_us: int) -> bool:
@@ -123,7 +123,10 @@ def _public_buckets(
 
     # The first and the last old bucket go apart, because those between seldom need the lake.
     second_us = around(max(period.from_us, 0))[1]
-    borders = second_us, *(max(second_us, it) for it in around(min(old_us, period.to_us) - 1))
+    borders = (
+        second_us,
+        *(max(second_us, edge_us) for edge_us in around(min(old_us, period.to_us) - 1)),
+    )
     ends = period.from_us, *(min(border, period.to_us) for border in borders), period.to_us
     first, between, last, recent = starmap(Period, pairwise(ends))
     for part, needs in (
@@ -191,8 +194,8 @@ def _statement(
     rows, number = numbers.logged(*needs)
     time_us = rows.table.c.time_us
     order = rows.order()
-    one = rows.of(twin_id, number).where(time_us >= _bound("start"), time_us < _bound("end"))
-    ends = (one.order_by(*by).limit(1) for by in (order, [each.desc() for each in order]))
+    of_bucket = rows.of(twin_id, number).where(time_us >= _bound("start"), time_us < _bound("end"))
+    ends = (of_bucket.order_by(*by).limit(1) for by in (order, [column.desc() for column in order]))
     figures = func.sum(counts), func.min(minima), func.max(maxima), func.sum(sums)
     return select(*figures, *(end.scalar_subquery() for end in ends))
 
@@ -214,7 +217,7 @@ def reach_of(numbers: Numbers, twin_id: str, period: Period) -> Period:
     Raises:
         LedgerError: ANSWER_INCOMPLETE if the reading from which it counts may lie in a gap.
     """
-    counted = Period.of(*(each + _lag_us(numbers) for each in period))
+    counted = Period.of(*(time_us + _lag_us(numbers) for time_us in period))
     rows, _ = numbers.logged(Need(twin_id, Period.of(None, counted.from_us), Take.LAST))
     time_us = rows.table.c.time_us
     earlier = rows.of(twin_id, time_us).where(time_us < counted.from_us)
@@ -273,26 +276,26 @@ def with_increases(
         numbers: The counter.
         twin_id: The twin.
         reach: With the period that `reach_of` returns.
-        buckets: Those of the period that have numbers.
+        buckets: The buckets of the period that have numbers.
         period: The period itself.
         around: Returns the ends of a time's bucket.
     """
-    count = sum(each.count for each in buckets)
+    count = sum(bucket.count for bucket in buckets)
     check_counter_samples(count)
     times_us, readings = _readings(numbers, twin_id, reach, is_long=count > _BATCH)
     if log := Log.of_numbers(numbers, twin_id):
         by_time = dict(chain(zip(times_us, readings, strict=True), _private(log, period, reach)))
         times_us = sorted(by_time)
         readings = [by_time[time_us] for time_us in times_us]
-    first, end = (bisect_left(times_us, each) for each in reach.period)
+    first, end = (bisect_left(times_us, time_us) for time_us in reach.period)
     if first == end:
         return [*buckets], Doubts()
     ends = range(first + 1, end)
     levels, corrections, events = _explained(numbers, times_us, readings, ends, reach.kind)
     # Earlier buckets have only totals: the mirror lacks their samples.
     by_start = {
-        it.from_us: replace(it, increase=0.0) if it.to_us > times_us[first] else it
-        for it in buckets
+        bucket.from_us: replace(bucket, increase=0.0) if bucket.to_us > times_us[first] else bucket
+        for bucket in buckets
     }
     base = first
     lag_us = _lag_us(numbers)
@@ -312,7 +315,7 @@ def with_increases(
         overreaches |= bool(increase) and inside_us < (1 - _OUTSIDE_SHARE_MAX) * (last_us - base_us)
         base = last
     doubts = Doubts() if numbers.boolean else Doubts(events, overreaches, end - first == 1)
-    return [by_start[each] for each in sorted(by_start)], doubts
+    return [by_start[start_us] for start_us in sorted(by_start)], doubts
 
 
 def counter_needs(twins: Twins, period: Period, versions: range) -> list[Need]:
@@ -377,7 +380,7 @@ def _explained(
     ends: range,
     kind: CounterKind | None,
 ) -> tuple[Sequence[float], list[tuple[int, Decimal]], list[tuple[Event, int, int]]]:
-    """Returns a counter's levels, and the corrections (last first) and events of some steps."""
+    """Returns a counter's levels, and the corrections (last first) and events of its steps."""
     if numbers.boolean:
         falls = (index for index in reversed(ends) if readings[index] < readings[index - 1])
         return readings, [(index, Decimal(1)) for index in falls], []
@@ -388,5 +391,9 @@ def _explained(
         if index in ends:
             indexes[event].append(index)
             corrections += [(index, correction)] if correction else []
-    events = [(event, len(each), times_us[min(each)]) for event, each in indexes.items() if each]
+    events = [
+        (event, len(positions), times_us[min(positions)])
+        for event, positions in indexes.items()
+        if positions
+    ]
     return counter.levels, sorted(corrections, reverse=True), events

@@ -27,7 +27,7 @@ _JSON: Final = attrgetter("c.json")
 
 
 class ChangedTwin(NamedTuple):
-    """A twin at the view's height, with its readable values at some paths."""
+    """A twin at the view's height, with its readable values at the requested paths."""
 
     twin_id: str
     model: str
@@ -67,7 +67,7 @@ def read(
     paths: Sequence[str],
     objects: Sequence[str],
 ) -> Generator[ChangedTwin]:
-    """Yields those of some twins that meet a condition, in any order.
+    """Yields the `candidates` that meet a condition, in any order.
 
     Args:
         view: The view of an earlier height.
@@ -80,12 +80,14 @@ def read(
     twin_id = alias(schema.twins, "changed").c.twin_id
     sources = {path: sources_of(path) for path in paths}
     columns = {("split", path): _had_fields(moment, twin_id, path) for path in objects}
-    for key in sorted({source.key for each in sources.values() for source in each}):
+    for key in sorted({source.key for own_sources in sources.values() for source in own_sources}):
         columns["json", key] = moment.value(twin_id, [key], _JSON)
         if is_series(key):
             columns["number", key] = moment.value(twin_id, [key], attrgetter("c.number"))
 
-    superseding = {key: latest.items(view, key) for each in sources.values() for key, _ in each}
+    superseding = {
+        key: latest.items(view, key) for own_sources in sources.values() for key, _ in own_sources
+    }
 
     def items(
         name: str, path: str, cells: dict[tuple[str, str], Any], private: set[str]
@@ -118,8 +120,8 @@ def holders(view: View, passes: Callable[[Item], bool]) -> list[str]:
         twin_id = table.c.twin_id
         json = moment.change(twin_id, key, lambda t: case((t.c.type != "double", t.c.json)))
         query = select(twin_id, key, json).where(twin_id.in_(ids(view)), where)
-        for name, each, text in _rows(view, query.where(rights.reads(view, twin_id, key))):
-            if text and any(map(passes, items_of(each, values.value_of(text)))):
+        for name, source_key, text in _rows(view, query.where(rights.reads(view, twin_id, key))):
+            if text and any(map(passes, items_of(source_key, values.value_of(text)))):
                 result.add(name)
     return sorted(result)
 

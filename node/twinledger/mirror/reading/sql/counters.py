@@ -1,4 +1,4 @@
-"""What a counter's readings mean: how much it rose from each to the next. It is pure.
+"""Computes how much a counter rose from each reading to the next. It is pure.
 
 Readings alone do not say why a counter fell, so each fall is judged by the steps around it. Every
 judgement depends on at most `CONTEXT` readings on each side. A step therefore counts the same in
@@ -20,9 +20,9 @@ from statistics import median_high
 from typing import Final, NamedTuple
 
 _NEAR: Final = 12
-"""So many steps on each side show a counter's pace."""
+"""This many steps on each side show a counter's pace."""
 _FAR: Final = 50
-"""So many readings on each side show whether it runs from 0, and so many may be bad in a row."""
+"""This many readings on each side show if a counter runs from 0. As many may be bad in a row."""
 CONTEXT: Final = 4 * _FAR
 """No judgement looks further, even through the judgements that it builds on."""
 _JITTER: Final = 0.01
@@ -32,9 +32,9 @@ _STEP_BACK_MAX: Final = 0.2
 _ROUNDING: Final = 1e-12
 """The share by which a counter may seem to fall because its unit was converted."""
 _DIGITS: Final = 4
-"""A counter that was reset does not hit a count of so many digits again by chance."""
+"""A counter that was reset does not hit a count of this many digits again by chance."""
 _RESTARTS: Final = 3
-"""So many near falls to different low counts show a counter that is often reset."""
+"""This many near falls to different low counts show a counter that is often reset."""
 _BRISK: Final = 3
 _FAST: Final = 10
 _LEAP: Final = 100
@@ -199,7 +199,7 @@ class Counter:
         return not is_flicker and 2 * sum(old - new for old, new in falls) > risen
 
     def _stays_above(self, level: float, around: range) -> bool:
-        """Returns whether all readings on either side of some are above a level."""
+        """Returns whether all readings on either side of the range `around` are above a level."""
         before = self.levels[max(around.start - _FAR, 0) : around.start]
         return min(*before, *self.levels[around.stop : around.stop + _FAR], math.inf) > level
 
@@ -301,14 +301,14 @@ class Counter:
         length_us = times_us[index] - times_us[index - 1]
         paces = []
         fallen_from = math.inf
-        for each in range(max(index - _NEAR, 1), min(index + _NEAR + 1, len(levels))):
-            old = levels[each - 1]
-            new = levels[each]
+        for position in range(max(index - _NEAR, 1), min(index + _NEAR + 1, len(levels))):
+            old = levels[position - 1]
+            new = levels[position]
             if new < old:
                 fallen_from = old
             elif new > old:
-                if each != index and not 0 <= 2 * (new - fallen_from) < new - old:
-                    took_us = times_us[each] - times_us[each - 1]
+                if position != index and not 0 <= 2 * (new - fallen_from) < new - old:
+                    took_us = times_us[position] - times_us[position - 1]
                     paces.append((new - old) * max(length_us / took_us, 1))
                 fallen_from = math.inf
         return paces

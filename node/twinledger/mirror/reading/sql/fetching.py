@@ -36,7 +36,7 @@ def readable_values(moment: Moment, ids: Sequence[str], key: str) -> dict[str, V
 def current_properties(
     moment: Moment, table: FromClause, where: Sql
 ) -> Iterator[tuple[str, Value]]:
-    """Yields the twin and the value of some rows of `properties`, ignoring rights."""
+    """Yields the twin and the value of the selected rows of `properties`, ignoring rights."""
     key = table.c.section + "/" + table.c.path
     version = moment.change(table.c.twin_id, key, known_version)
     columns = *_columns(table), key.label("key"), version.label("version")
@@ -58,12 +58,12 @@ def _columns(table: FromClause) -> list[Sql]:
 
 
 def _json_of(table: Table, row: Row[Any]) -> Select[Any]:
-    same = (each == getattr(row, each.name) for each in table.primary_key)
+    same = (column == getattr(row, column.name) for column in table.primary_key)
     return select(table.c.json).where(*same)
 
 
 def current_links(moment: Moment, table: FromClause, where: Sql) -> Iterator[tuple[str, Value]]:
-    """Yields the source and, with the value None, some rows of `relationships`, ignoring rights."""
+    """Yields the selected rows of `relationships` with source and value None, ignoring rights."""
     key = link_key(table)
     version = moment.change(table.c.source_id, key, known_version)
     columns = key.label("key"), version.label("version")
@@ -101,7 +101,7 @@ def past_parts(
 
 
 def last_samples(moment: Moment, table: FromClause, where: Sql) -> Iterator[tuple[str, Value]]:
-    """Yields the twin and the last sample at a moment of some rows of `series`, ignoring rights."""
+    """Yields twin and last sample at a moment for selected rows of `series`, ignoring rights."""
     wanted = select(table.c.twin_id, table.c.name, *last_sample_columns(moment, table))
     corrected = _of_last_sample(
         moment, table, lambda sample: sample_values.corrected_version(moment.view, sample)

@@ -14,7 +14,7 @@ from twinledger.mirror.reading.view import View
 
 
 def listed_ids(view: View, twin_ids: Sequence[str]) -> Select[Any]:
-    """Returns a query for some ids. They are one parameter, however many they are."""
+    """Returns a query for `twin_ids`. They are one parameter, however many they are."""
     if is_sqlite(view.connection):
         listed = func.json_each(json.dumps(twin_ids)).table_valued("value")
         twin_id: Sql = listed.c.value

@@ -58,7 +58,7 @@ def _query(moment: Moment, links: Sequence[LinkKey], *, whole: bool) -> Select[A
 
 
 def _listed(view: View, pairs: Sequence[LinkKey]) -> list[Sql]:
-    """Returns two columns that hold some pairs. They are one parameter, however many they are."""
+    """Returns two columns that hold `pairs`. They are one parameter, however many they are."""
     if is_sqlite(view.connection):
         pair = func.json_each(json.dumps(pairs)).table_valued("value").c.value
         return [func.json_extract(pair, f"$[{position}]") for position in (0, 1)]

@@ -123,7 +123,7 @@ class Moment:
         from_history: Whether values are looked up in the history tables, not in the state tables.
         time_us: The effective time, or None.
         twins: The only twins whose samples are looked up. It spares fetching others from the lake.
-        series: Likewise, the only series.
+        series: The only series whose samples are looked up, for the same reason as `twins`.
     """
 
     view: View
@@ -140,7 +140,7 @@ class Moment:
         return cls(view, True, clamped(time_us))
 
     def among(self, twins: Twins, key: str | None = None) -> Self:
-        """Returns the moment for queries about only some twins, and perhaps only one key."""
+        """Returns the moment for queries about only `twins`, and perhaps only one key."""
         return replace(self, twins=twins, series=key and key.removeprefix(SERIES_PREFIX))
 
     def value(self, twin_id: Sql, keys: Sequence[str], pick: Pick) -> Sql:

@@ -34,7 +34,7 @@ FETCHED_MAX = 5_000_000
 """The most samples that one need may take from the lake."""
 
 Twins: TypeAlias = str | tuple[str, ...] | Select[Any] | None
-"""One twin's id, some, a query for some, or None for all."""
+"""One twin's id, several ids, a query for ids, or None for all twins."""
 
 
 class Kind(StrEnum):
@@ -54,9 +54,9 @@ class Take(Enum):
     ANY = auto()
     """Any one."""
     FIRST = auto()
-    """Those of the first `count` times."""
+    """The samples of the first `count` times."""
     LAST = auto()
-    """Those of the last `count` times."""
+    """The samples of the last `count` times."""
     FIRST_RECORDED = auto()
     """The first `count` by version."""
     ENDS = auto()
@@ -115,7 +115,7 @@ class _Window(NamedTuple):
 
 
 def table_for(view: View, needs: Iterable[Need]) -> Table:
-    """Returns `sample_rows`, or a table like it, that has the samples of some needs.
+    """Returns `sample_rows`, or a table like it, that has the samples of `needs`.
 
     Raises:
         LedgerError: LAKE_UNAVAILABLE, LAKE_DAMAGED or QUESTION_TOO_SLOW.
@@ -127,7 +127,7 @@ def table_for(view: View, needs: Iterable[Need]) -> Table:
 
 
 class Extent(NamedTuple):
-    """The versions that some moved samples lie in, and the bounds of their number."""
+    """The versions that a set of moved samples lie in, and the bounds of their number."""
 
     versions: range
     least: int
@@ -175,7 +175,7 @@ def _figures(view: View, need: Need, stretches: Sequence[Stretch]) -> list[tuple
 
 
 def _table_for(view: View, needs: Sequence[Need]) -> Table:
-    located = {each: _locate(view, each) for each in needs if _may_touch(view, each)}
+    located = {need: _locate(view, need) for need in needs if _may_touch(view, need)}
     if not any(stretches for _, stretches in located.values()):
         return schema.sample_rows
     _fetch(view, {stretch for _, stretches in located.values() for stretch in stretches})
@@ -272,14 +272,16 @@ def _first_recorded(need: Need, stretches: list[Stretch]) -> list[Stretch]:
 def _windows(view: View, need: Need) -> list[_Window]:
     """Returns each series' period, up to where the stored samples alone would be enough."""
     ids = view.once((_series_ids, need.twins, need.series), partial(_series_ids, view, need))
-    from_us, to_us = (max(0, min(each, INT_MAX)) for each in need.period)
+    from_us, to_us = (max(0, min(time_us, INT_MAX)) for time_us in need.period)
     windows = [_Window(identifier, from_us, to_us) for identifier in ids]
     if need.take is Take.LAST:
         rows = _execute(view, _NTH_TIME.replace("DIRECTION", "DESC"), need, windows)
-        return [_Window(each, from_us if us is None else us, to_us) for each, us in rows]
+        return [_Window(series_id, from_us if us is None else us, to_us) for series_id, us in rows]
     if need.take in (Take.ANY, Take.FIRST):
         rows = _execute(view, _NTH_TIME.replace("DIRECTION", "ASC"), need, windows)
-        return [_Window(each, from_us, to_us if us is None else us + 1) for each, us in rows]
+        return [
+            _Window(series_id, from_us, to_us if us is None else us + 1) for series_id, us in rows
+        ]
     return windows
 
 

@@ -252,7 +252,7 @@ def _in_force(view: View, item: FromClause) -> Sql:
 
 
 def _applies(view: View, rule: FromClause, twin_id: Sql | None = None) -> Sql:
-    """Returns whether a rule is about the reader's reading. Those for a custodian need a twin."""
+    """Returns whether a rule is about the reader's reading. Rules for a custodian need a twin."""
     own = subjects_of(view.reader.identity, view.reader.role)
     matches: Sql = rule.c.subject.in_(own)
     if twin_id is not None and (subjects := _custodian_subjects(view)):

@@ -80,9 +80,9 @@ def series_at_height(view: View, role: str) -> FromClause:
     present = select(schema.series).filter_by(
         twin_id=_CORRECTIONS.twin_id, name=_CORRECTIONS.series
     )
-    emptied = select(*(known.get(each.name, null().cast(each.type)) for each in series.c)).where(
-        _CORRECTIONS.height > view.height, ~present.exists()
-    )
+    emptied = select(
+        *(known.get(column.name, null().cast(column.type)) for column in series.c)
+    ).where(_CORRECTIONS.height > view.height, ~present.exists())
     return union_all(select(series), emptied.distinct()).subquery()
 
 

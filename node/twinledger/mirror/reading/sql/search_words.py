@@ -64,10 +64,10 @@ def _escaped_twins(view: View, word: str) -> tuple[list[str], list[str]]:
     )
     named = list[str]()
     others = list[str]()
-    for (each,) in view.rows(query):
-        is_found = folded in each.lower()
-        if is_found != (folded in twin_name(each).lower()):
-            (others if is_found else named).append(each)
+    for (escaped_id,) in view.rows(query):
+        is_found = folded in escaped_id.lower()
+        if is_found != (folded in twin_name(escaped_id).lower()):
+            (others if is_found else named).append(escaped_id)
     return named, others
 
 
@@ -82,7 +82,7 @@ def candidates(view: View, word: str, few: int) -> Select[Any] | None:
         select(table.c.twin_id).where(_is_in_row(word, table)),
     )
     rows = view.once(("word", word), lambda: view.rows(query.limit(few)))
-    return listed_ids(view, [each for (each,) in rows]) if len(rows) < few else None
+    return listed_ids(view, [twin_id for (twin_id,) in rows]) if len(rows) < few else None
 
 
 def _is_in_row(word: str, table: FromClause) -> Sql:

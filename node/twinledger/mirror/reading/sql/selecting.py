@@ -91,7 +91,8 @@ class Selection:
         if not self.view.is_past or self.changed is not None:
             return [replace(self)]
         return [
-            replace(self, moment=Moment(self.view, each), changed=each) for each in (False, True)
+            replace(self, moment=Moment(self.view, is_changed), changed=is_changed)
+            for is_changed in (False, True)
         ]
 
     def having(self, *predicates: Predicate) -> Self:
@@ -165,7 +166,7 @@ class Selection:
         return and_(true(), *tests, rights.sees(view, twin_id))
 
     def past_twins(self, *paths: str) -> Generator[ChangedTwin]:
-        """Yields the twins of a selection of changed ones, with their values at some paths."""
+        """Yields the twins of a selection of changed ones, with their values at `paths`."""
         view = self.view
         plain = replace(self, predicates=())
         candidates = changed_twins.ids(view)

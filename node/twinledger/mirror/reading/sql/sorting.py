@@ -79,7 +79,7 @@ def _private_positions(selection: Selection, path: str) -> dict[str, Position]:
     twin_ids = set[str]()
     result = dict[str, Position]()
     sources = typed_lookups.in_use(view, path)
-    if not any(typed_lookups.private_items(view, each) for each in sources):
+    if not any(typed_lookups.private_items(view, source) for source in sources):
         return {}
     for part in selection.parts:
         if part.changed:
@@ -89,7 +89,7 @@ def _private_positions(selection: Selection, path: str) -> dict[str, Position]:
         else:
             ids = part.ids()
             key = typed_lookups.sort_key(view, ids.selected_columns[0], sources)
-            twin_ids.update(each for (each,) in view.rows(ids.where(key == PRIVATE_KEY)))
+            twin_ids.update(twin_id for (twin_id,) in view.rows(ids.where(key == PRIVATE_KEY)))
     units = selection.units(path)
     unit_of = {model: unit for unit, models in units.items() for model in models}
     for source in reversed(sources):
@@ -122,13 +122,17 @@ def _with_private(
 
     start = after and order(after)
     result = []
-    rest = (it for it in private.values() if not start or search.beyond(order(it), start))
-    for each in first(limit, [*_stored(search, public, limit), *rest], key=order):
-        if each.twin_id in private:
+    rest = (
+        position
+        for position in private.values()
+        if not start or search.beyond(order(position), start)
+    )
+    for next_position in first(limit, [*_stored(search, public, limit), *rest], key=order):
+        if next_position.twin_id in private:
             key, twin_id, unit = public or ("", "", "")
-            result.append(Position(PRIVATE_KEY + key, each.twin_id, f"{twin_id} {unit}"))
+            result.append(Position(PRIVATE_KEY + key, next_position.twin_id, f"{twin_id} {unit}"))
         else:
-            result.append(public := each)
+            result.append(public := next_position)
     return result
 
 
@@ -150,7 +154,7 @@ def _stored(search: "_Search", after: Position | None, limit: int) -> list[Posit
 def _across_units(
     search: "_Search", units: dict[str, frozenset[str]], after: Position | None, limit: int
 ) -> list[Position]:
-    """Returns the next twins with numbers. Those without a unit count as of the first one."""
+    """Returns the next twins with numbers. A number without a unit gets the first unit."""
     base, *others = units
     changes = _conversions(search.path, units)
     order = partial(_converted, changes)
@@ -316,7 +320,7 @@ class _Search:
         return result
 
     def _among(self, batch: Sequence[str], limit: int) -> list[str]:
-        """Returns the first of some candidates that belong to the last stage."""
+        """Returns the first of the candidates in `batch` that belong to the last stage."""
         if self.selection.changed:
             paths = [self.path] if self.path else []
             twins = replace(self.selection, within=batch).past_twins(*paths)

@@ -1,4 +1,4 @@
-"""SQL over `typed_values`, which has the newest values of all twins in a form to compare.
+"""SQL over `typed_values`, which holds the newest values of all twins in a comparable form.
 
 The last samples of private series are compared in Python. The database gets only the twins' ids,
 which `hidden_parameters` keeps out of its log.
@@ -62,7 +62,7 @@ def sources_of(path: str) -> list[Source]:
             field = whole.removeprefix(key)
             # The keys within a value are not escaped.
             own = "/".join(map(segment_name, field.split("/")))
-            result += [Source(key, each) for each in dict.fromkeys((field, own))]
+            result += [Source(key, own_field) for own_field in dict.fromkeys((field, own))]
             key = key.rpartition("/")[0]
     return result
 
@@ -93,7 +93,8 @@ def in_use(view: View, path: str) -> dict[Source, list[Kind]]:
         return sorted({*public.get(source, ()), *map(Kind, private)})
 
     every = {
-        it: view.once((in_use, it, view.height), partial(kinds, it)) for it in sources_of(path)
+        source: view.once((in_use, source, view.height), partial(kinds, source))
+        for source in sources_of(path)
     }
     return {source: used for source, used in every.items() if used}
 
@@ -155,7 +156,8 @@ def greatest(
         if latest.items(view, source.key):
             lookup = lookup if _stored_kinds(view, source) else null()  # and so has no operand
             known = (
-                (twin_id.in_(listed_ids(view, ids)), it) for it, ids in private(source).items()
+                (twin_id.in_(listed_ids(view, ids)), value)
+                for value, ids in private(source).items()
             )
             lookup = case(*known, (is_public(view, twin_id, source), lookup))
         lookups.append(lookup)
@@ -315,7 +317,9 @@ def indexed_ids(view: View, predicate: Predicate) -> Iterator[Select[Any]]:
             yield ids.where(source.rows(table))
             continue
         for comparison in {
-            each._replace(models=None): 0 for each in comparisons if each.kind in kinds
+            comparison._replace(models=None): 0
+            for comparison in comparisons
+            if comparison.kind in kinds
         }:
             yield ids.where(source.rows(table), index_range(table.c.sort_key, comparison))
     if not comparisons and is_split(view, path):

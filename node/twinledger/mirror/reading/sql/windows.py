@@ -14,7 +14,7 @@ from sqlalchemy.dialects.postgresql import JSON
 
 from twinledger.mirror.database.connecting import is_sqlite
 from twinledger.mirror.reading.answers import Bucket
-from twinledger.mirror.reading.sql.bindings import Bound, slots_of
+from twinledger.mirror.reading.sql.bindings import ReadableSeries, slots_of
 from twinledger.mirror.reading.sql.buckets import joined
 from twinledger.mirror.reading.sql.old_samples import STORED, Need
 from twinledger.mirror.reading.sql.periods import Numbers, Period, pieces
@@ -30,7 +30,7 @@ _COLUMNS: Final = {"n": BigInteger, "twin_id": Text, "from_us": BigInteger, "to_
 
 
 def figures(
-    numbers: Numbers, windows: Sequence[Window], private: Mapping[str, Bound]
+    numbers: Numbers, windows: Sequence[Window], private: Mapping[str, ReadableSeries]
 ) -> dict[Window, Bucket]:
     """Returns the figures of the windows that have numbers. The caller has checked access rules."""
     result = dict[Window, Bucket]()
@@ -75,17 +75,17 @@ def _listed(view: View, parts: Sequence[_Piece]) -> Subquery:
         cells: list[Any] = [func.json_extract(value, f"$[{n}]") for n in range(len(_COLUMNS))]
     else:
         value = func.json_array_elements(cast(parts, JSON)).table_valued("value").c.value
-        cells = [cast(value, JSON)[n].astext.cast(it) for n, it in enumerate(_COLUMNS.values())]
+        cells = [cast(value, JSON)[n].astext.cast(kind) for n, kind in enumerate(_COLUMNS.values())]
         cells[1] = cells[1].collate("C")
     columns = (cell.label(name) for cell, name in zip(cells, _COLUMNS, strict=True))
     return select(*columns).offset(0).subquery()  # or each cell would be parsed at each use
 
 
 def _private(
-    numbers: Numbers, windows: Sequence[Window], private: Mapping[str, Bound]
+    numbers: Numbers, windows: Sequence[Window], private: Mapping[str, ReadableSeries]
 ) -> Iterator[Any]:
     view = numbers.view
-    series = {it: private[it] for it, _ in windows if it in private}
+    series = {twin_id: private[twin_id] for twin_id, _ in windows if twin_id in private}
     own = [
         (position, series[twin_id].number, *fleet.in_calendar(period))
         for position, (twin_id, period) in enumerate(windows)

@@ -33,7 +33,7 @@ class TwinPatch:
 
     Attributes:
         reported: New values by name. Null deletes, objects are merged, and lists are replaced.
-        desired: The same for desired properties.
+        desired: New desired values by name, merged like `reported`.
     """
 
     reported: Values = field(default_factory=dict)
@@ -244,8 +244,8 @@ def parse(kind: Any, raw: bytes) -> Any:
 def schema_of_body(kind: Any) -> Schema:
     """Returns the schema of what `parse` takes."""
     if get_origin(kind) is tuple:
-        one = schema_of_body(get_args(kind)[0])
-        return {"anyOf": [one, {"type": "array", "items": one, "minItems": 1}]}
+        item_schema = schema_of_body(get_args(kind)[0])
+        return {"anyOf": [item_schema, {"type": "array", "items": item_schema, "minItems": 1}]}
     reference, (hints, required) = schema_of(kind), _fields(kind)
     definition = DEFINITIONS[kind.__name__]
     definition |= {"required": required, "additionalProperties": False}
@@ -278,7 +278,11 @@ def _fields(kind: type) -> tuple[dict[str, Any], list[str]]:
     hints = get_type_hints(kind, localns={"_List": list, "_Map": dict, "Timestamp": Timestamp})
     absent = dataclasses.MISSING
     fields = dataclasses.fields(kind)
-    return hints, [it.name for it in fields if it.default is it.default_factory is absent]
+    return hints, [
+        declared.name
+        for declared in fields
+        if declared.default is declared.default_factory is absent
+    ]
 
 
 def _read(kind: Any, content: Any, path: str) -> Any:
@@ -294,7 +298,7 @@ def _read(kind: Any, content: Any, path: str) -> Any:
     if get_origin(kind) is tuple:
         if not isinstance(content, list):
             refuse(path, "expected a list")
-        return tuple(_read(arguments[0], it, f"{path}[{n}]") for n, it in enumerate(content))
+        return tuple(_read(arguments[0], item, f"{path}[{n}]") for n, item in enumerate(content))
     if dataclasses.is_dataclass(kind):
         return _record(kind, content, path)
     return _scalar(kind, content, path)
@@ -310,7 +314,9 @@ def _record(kind: Any, content: Any, path: str) -> Any:
     for name in required:
         if name not in content:
             refuse(join(path, name), "it is missing")
-    return kind(**{name: _read(hints[name], it, join(path, name)) for name, it in content.items()})
+    return kind(
+        **{name: _read(hints[name], item, join(path, name)) for name, item in content.items()}
+    )
 
 
 def _scalar(kind: type, content: Any, path: str) -> Any:

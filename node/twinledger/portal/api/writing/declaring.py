@@ -196,8 +196,8 @@ def _request_body(body: Any, example: object, media_types: Sequence[str]) -> Sch
         text = "The file, of at most 4 MiB. Content-Type names its type."
         content = {BYTES: {"schema": {"type": "string", "format": "binary"}}}
         return {"requestBody": {"description": text, "required": True, "content": content}}
-    one = {"schema": bodies.schema_of_body(body), "example": example}
-    described = dict.fromkeys(media_types, one)
+    media = {"schema": bodies.schema_of_body(body), "example": example}
+    described = dict.fromkeys(media_types, media)
     return {"requestBody": {"description": "", "required": True, "content": described}}
 
 

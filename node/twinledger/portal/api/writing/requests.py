@@ -68,7 +68,7 @@ class Write:
             access_log.note(self.request.scope, action="dry_run")
         for name in query:
             if name not in accepted or name in (IF_MATCH, IDEMPOTENCY_KEY):
-                known = ", ".join(each for each in accepted if each.islower())
+                known = ", ".join(name for name in accepted if name.islower())
                 refuse("", f"no parameter {excerpt(name)} here; there is {known}")
             if name not in LISTS and len(query.getlist(name)) > 1:
                 refuse(name, "it is given twice")

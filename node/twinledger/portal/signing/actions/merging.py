@@ -60,7 +60,9 @@ def patch_of(reported: Mapping[str, PropertyValue], desired: Mapping[str, Proper
 
 
 def _count(members: Mapping[str, PropertyValue]) -> int:
-    return len(members) + sum(_count(it) for it in members.values() if isinstance(it, dict))
+    return len(members) + sum(
+        _count(member) for member in members.values() if isinstance(member, dict)
+    )
 
 
 def merged(target: PropertyValue, patch: PropertyValue) -> PropertyValue:
@@ -190,15 +192,15 @@ class Merge:
 
     def _replace(self, path: str, value: PropertyValue, fields: list[str]) -> None:
         # The errors name only the patch's path, since the writer may not see those below it.
-        if value is not None and any(each in self.private for each in fields):
+        if value is not None and any(key in self.private for key in fields):
             detail = f"a private property lies below {path}, so it can only get an object"
             raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
-        if value is None and any(self.private.get(each) is False for each in (path, *fields)):
+        if value is None and any(self.private.get(key) is False for key in (path, *fields)):
             detail = (
                 f"a patch cannot remove what is private at {path}; erasing needs the command line"
             )
             raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
-        self.deletions += [each for each in fields if each in self.public]
+        self.deletions += [key for key in fields if key in self.public]
         if value is not None:
             self.values[path] = value
         elif path in self.public or (path in self.unreadable and not fields):

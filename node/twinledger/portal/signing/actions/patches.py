@@ -191,7 +191,7 @@ class MergePatch:
             still_private = private_paths_of(twin, me.partition("/")[0])
             merge = replace(
                 await _empty_merge(ledger, twin.model, self.patch),
-                public={f"{each.section}/{each.path}": each.value for each in twin.properties},
+                public={f"{prop.section}/{prop.path}": prop.value for prop in twin.properties},
                 private=hidden | {path: visible[path] for path in still_private},
             )
             if self.readers is not None:  # each field would be a private value of its own

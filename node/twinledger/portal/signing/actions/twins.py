@@ -87,7 +87,9 @@ def mark_of(
     key: str, public: Mapping[str, CanonicalValue], contents: Iterable[Content]
 ) -> frozenset[object]:
     """Returns what a twin has at, above and below a key. Samples and other keys do not count."""
-    values = [(path, encode(each)) for path, each in public.items() if overlap(path, key)]
+    values = [
+        (path, encode(public_value)) for path, public_value in public.items() if overlap(path, key)
+    ]
     private = [
         (content.path, content.number, content.erased)
         for content in contents
@@ -104,7 +106,7 @@ def if_unchanged(action: Action, twin_id: str, key: str, mark: frozenset[object]
     """
 
     def check(twin: Twin) -> None:
-        public = {f"{each.section}/{each.path}": each.value for each in twin.properties}
+        public = {f"{prop.section}/{prop.path}": prop.value for prop in twin.properties}
         if mark_of(key, public, twin.contents) != mark:
             raise LedgerError(Code.VALUE_CHANGED, f"{key} of {twin_id}")
 
@@ -179,8 +181,8 @@ def record(
         if not (privacy.is_asked or await has_private_series(session_of(ledger))):
             return None
         writes = [
-            await PrivateWrite.of(writer_of(ledger), twin_id, it, privacy, may_begin=False)
-            for it in given
+            await PrivateWrite.of(writer_of(ledger), twin_id, name, privacy, may_begin=False)
+            for name in given
         ]
         if any(writes) and (expected_version is not None or writes[1:]):
             detail = "a private series is written alone, and without a condition on the version"

@@ -82,18 +82,26 @@ def _claim(source: Claims, name: str) -> Any:
     """Returns the claim of exactly this name, or else the one to which it leads through dots."""
     if name in source:
         return source[name]
-    return _first(_claim(it, rest) for it, rest in _steps(source, name) if isinstance(it, dict))
+    return _first(
+        _claim(inner, rest) for inner, rest in _steps(source, name) if isinstance(inner, dict)
+    )
 
 
 def _steps(source: Claims, name: str) -> Iterator[tuple[Any, str]]:
     """Yields each claim that a name's beginning names, and the rest of the name."""
-    return ((source.get(name[:at]), name[at + 1 :]) for at, it in enumerate(name) if it == ".")
+    return (
+        (source.get(name[:at]), name[at + 1 :])
+        for at, character in enumerate(name)
+        if character == "."
+    )
 
 
 def _is_misshapen(source: Claims, name: str) -> bool:
     """Returns whether a name leads into a claim that has content, but no claims within it."""
     steps = _steps(source, name)
-    return any(_is_misshapen(it, rest) if isinstance(it, dict) else it for it, rest in steps)
+    return any(
+        _is_misshapen(inner, rest) if isinstance(inner, dict) else inner for inner, rest in steps
+    )
 
 
 def _first(values: Iterable[Any]) -> Any:
@@ -108,7 +116,7 @@ def _is_true(value: object) -> bool:
 def _verified(address: object, sources: Sequence[Claims]) -> bool | None:
     """Returns what the provider says of exactly this address; None if it says nothing."""
     about_it = [source for source in sources if source.get("email") == address]
-    verdict = _first(each.get(claim) for each in about_it for claim in _VERIFYING_CLAIMS)
+    verdict = _first(claims.get(claim) for claims in about_it for claim in _VERIFYING_CLAIMS)
     return None if verdict is None else _is_true(verdict)
 
 
@@ -134,7 +142,7 @@ def _groups(
     content = _first(_groups_in(source, claim) for source in sources)
     if content is not None:
         listed = content if isinstance(content, list) else [content]
-        names = [each for each in listed if isinstance(each, str)]
+        names = [item for item in listed if isinstance(item, str)]
         is_whole = len(names) == len(listed)
         return frozenset(names), "" if is_whole else f"the claim {claim!a} is no list of names"
     # Entra ID can send the groups under another name, such as `roles`.

@@ -60,8 +60,8 @@ class Taken(NamedTuple):
     """The identities that are in use outside single sign-on.
 
     Attributes:
-        identities: Those of the mirror, and of all logins and tokens.
-        signing: Those as which a login or token signs.
+        identities: The identities of the mirror, and of all logins and tokens.
+        signing: The identities as which a login or token signs.
     """
 
     identities: Collection[str]

@@ -1,4 +1,4 @@
-"""One browser's trip to the provider and back.
+"""Redirects a browser to the OpenID provider, and handles its return.
 
 The mirror stores nothing when a trip begins, so strangers cannot fill its memory. The browser keeps
 a ticket in a cookie: a random number, a deadline, and the page to return to. The state, the nonce

@@ -1,4 +1,4 @@
-"""Asks the OpenID provider who somebody is.
+"""The client of the OpenID provider, which says who has logged in.
 
 Authlib does the discovery, PKCE and the exchange of the code. It checks the ID token's signature,
 algorithm, issuer, audience, expiry and nonce, and fetches the keys again for one that it lacks.

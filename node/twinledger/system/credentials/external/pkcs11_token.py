@@ -152,7 +152,7 @@ def _find_token(uri: Pkcs11Uri, module: Path) -> pkcs11.Token:
     matching = [token for token in tokens if _matches(uri, token)]
     if len(matching) == 1:
         return matching[0]
-    labels = ", ".join(repr(each.label) for each in matching or tokens) or "none"
+    labels = ", ".join(repr(token.label) for token in matching or tokens) or "none"
     if matching:  # trying each would send the PIN to the wrong ones
         detail = f"several tokens match, so add token= or serial= to the URI: {labels}"
         raise LedgerError(Code.KEY_UNSUITABLE, detail)

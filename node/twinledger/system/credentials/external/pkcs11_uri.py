@@ -30,7 +30,7 @@ class Pkcs11Uri:
     """A parsed URI.
 
     Attributes:
-        attributes: Those that select the token and the key, with their escapes undone.
+        attributes: The attributes that select the token and the key, with their escapes undone.
         module: The absolute path of the token's library.
     """
 
@@ -60,7 +60,9 @@ class Pkcs11Uri:
         return cls(attributes, module)
 
     def __str__(self) -> str:
-        path = ";".join(f"{name}={quote(each, safe='')}" for name, each in self.attributes.items())
+        path = ";".join(
+            f"{name}={quote(value, safe='')}" for name, value in self.attributes.items()
+        )
         return f"{_SCHEME}{path}?{_MODULE}={quote(str(self.module))}"
 
     def trusted_module(self) -> Path:

@@ -7,7 +7,7 @@ from twinledger.core.ledger.canonical import INT_MAX
 from twinledger.core.twins.private.keys import SERIES_SHIFT
 from twinledger.core.twins.records import Origin
 from twinledger.mirror.reading.sql import bindings
-from twinledger.mirror.reading.sql.bindings import Bound, slots_of
+from twinledger.mirror.reading.sql.bindings import ReadableSeries, slots_of
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.sql.private.fleet import ORDER, in_calendar
 from twinledger.mirror.reading.view import View
@@ -21,7 +21,7 @@ _NAME: Final = f"printf('{'%016x' * len(ORDER)}', {', '.join(ORDER)})"
 class Correction(NamedTuple):
     """The change of one private sample, which the block `target_height` recorded."""
 
-    series: Bound
+    series: ReadableSeries
     origin: Origin
     time_us: int
     old_json: str
@@ -32,13 +32,13 @@ class Correction(NamedTuple):
     target_height: int
 
 
-def corrected(view: View, period: Period) -> list[Bound]:
+def corrected(view: View, period: Period) -> list[ReadableSeries]:
     """Returns the series that have readable corrections in a period."""
     if not (view.has_private_series and view.lake_access) or bindings.lacks_lake(view):
         return []
     table = view.lake.corrections(None, *in_calendar(period), height=view.height)
     query = f"SELECT DISTINCT target_slot FROM {table} WHERE target_slot IS NOT NULL"
-    slots = {each for (each,) in view.lake.rows(query)}
+    slots = {slot for (slot,) in view.lake.rows(query)}
     return [
         bound for bound in bindings.of_slots(view, slots) if slots.intersection(slots_of([bound]))
     ]
@@ -46,7 +46,7 @@ def corrected(view: View, period: Period) -> list[Bound]:
 
 def newest(
     view: View,
-    series: Collection[Bound],
+    series: Collection[ReadableSeries],
     period: Period,
     after: Sequence[Any] | None,
     limit: int,

@@ -14,13 +14,13 @@ from twinledger.core.ledger.limits import DAY_US
 from twinledger.core.twins.private.keys import SERIES_SHIFT
 from twinledger.core.twins.series.totals import CALENDAR_END_US
 from twinledger.mirror.reading.answers import Reporters
-from twinledger.mirror.reading.sql.bindings import Bound, slots_of
+from twinledger.mirror.reading.sql.bindings import ReadableSeries, slots_of
 from twinledger.mirror.reading.sql.counters import CONTEXT
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
 
 SERIES: Final = f"slot >> {SERIES_SHIFT}"
-"""The `Bound.number` of a row."""
+"""The `ReadableSeries.number` of a row."""
 ORDER: Final = ("time_us", "slot", "segment", "position")
 RECENCY: Final = "(time_us::HUGEINT << 64) + ((slot & 8191) << 50) + (segment << 24) + position"
 """One number that orders the samples of a series as `ORDER` does."""
@@ -51,7 +51,7 @@ class Counted(StrEnum):
 
 
 class Sums(NamedTuple):
-    """The figures of some samples. Without `numbers`, `min`, `max` and `sum` are None."""
+    """The figures of a set of samples. Without `numbers`, `min`, `max` and `sum` are None."""
 
     samples: int
     numbers: int
@@ -83,7 +83,7 @@ class Readings(NamedTuple):
 
 def in_calendar(period: Period) -> Period:
     """Returns the part of a period in which samples can lie."""
-    return Period(*(max(0, min(each, CALENDAR_END_US)) for each in period))
+    return Period(*(max(0, min(time_us, CALENDAR_END_US)) for time_us in period))
 
 
 def table(view: View, slots: Sequence[int], period: Period) -> str:
@@ -113,7 +113,7 @@ def outermost(
             window = Period(period.from_us, (days.start + length) * DAY_US)
         query = f"""SELECT {SERIES} FROM {table(view, slots, window)} WHERE {condition}
             GROUP BY 1 HAVING count(*) >= {count:d}"""
-        done = {each for (each,) in view.lake.rows(query)}
+        done = {series_id for (series_id,) in view.lake.rows(query)}
         parts.append(table(view, [slot for slot in slots if slot >> SERIES_SHIFT in done], window))
         slots = [slot for slot in slots if slot >> SERIES_SHIFT not in done]
         length = _WIDENING * length
@@ -128,16 +128,18 @@ def changed_later(view: View, period: Period) -> set[int]:
     recorded = lake.samples(None, *ends, after_height=view.height, as_recorded=True)
     corrected = lake.corrections(None, *ends, after_height=view.height)
     query = f"SELECT {SERIES} FROM {recorded} UNION SELECT {SERIES} FROM {corrected}"
-    return view.once((changed_later, query), lambda: {each for (each,) in lake.rows(query)})
+    return view.once(
+        (changed_later, query), lambda: {series_id for (series_id,) in lake.rows(query)}
+    )
 
 
 def by_series[Result](
     view: View,
     question: Hashable,
-    series: Collection[Bound],
+    series: Collection[ReadableSeries],
     ask: Callable[[list[int]], Mapping[int, Result]],
 ) -> dict[int, Result]:
-    """Returns the results of ``ask(slots)`` by `Bound.number`, asking once for each series."""
+    """Returns the results of ``ask(slots)`` by series number, asking once for each series."""
     known: dict[int, Any] = view.once((by_series, question, view.height), dict)
     if new := [bound for bound in series if bound.readable and bound.number not in known]:
         results = ask(slots_of(new))
@@ -146,7 +148,7 @@ def by_series[Result](
 
 
 def sums(
-    view: View, series: Collection[Bound], period: Period, *, boolean: bool = False
+    view: View, series: Collection[ReadableSeries], period: Period, *, boolean: bool = False
 ) -> dict[int, Sums]:
     """Returns the figures of the series that have samples in a period."""
     (from_us, to_us), number = in_calendar(period), Counted.of(boolean).number
@@ -170,7 +172,9 @@ def sums(
             ]
             pieces = [(slots, Period(from_us, days.from_us)), (slots, Period(days.to_us, to_us))]
             pieces.append(([*{*slots} - {*summed}], days))
-        parts += [of_samples(some, it) for some, it in pieces if some and it.from_us < it.to_us]
+        parts += [
+            of_samples(some, span) for some, span in pieces if some and span.from_us < span.to_us
+        ]
         query = f"""SELECT {SERIES}, sum(samples)::BIGINT, sum(numbers)::BIGINT, min(min), max(max),
                 sum(sum), min(earliest_us), max(latest_us)
             FROM ({" UNION ALL ".join(parts)}) AS parts(slot, {", ".join(Sums._fields)})
@@ -180,8 +184,8 @@ def sums(
     return by_series(view, (sums, period, boolean), series, ask) if from_us < to_us else {}
 
 
-def changes(view: View, series: Collection[Bound]) -> dict[int, list[Change]]:
-    """Returns all corrections of some series in order, or raises ANSWER_TOO_LARGE."""
+def changes(view: View, series: Collection[ReadableSeries]) -> dict[int, list[Change]]:
+    """Returns all corrections of `series` in order, or raises ANSWER_TOO_LARGE."""
 
     def ask(slots: list[int]) -> dict[int, list[Change]]:
         rows = view.lake.rows(
@@ -200,7 +204,9 @@ def changes(view: View, series: Collection[Bound]) -> dict[int, list[Change]]:
     return by_series(view, changes, series, ask)
 
 
-def reporters(view: View, series: Collection[Bound], period: Period) -> dict[int, Reporters]:
+def reporters(
+    view: View, series: Collection[ReadableSeries], period: Period
+) -> dict[int, Reporters]:
     """Returns the authors of the latest samples of each series in a period."""
 
     def ask(slots: list[int]) -> dict[int, Reporters]:
@@ -211,12 +217,16 @@ def reporters(view: View, series: Collection[Bound], period: Period) -> dict[int
             authors := view.lake.sole_authors(collections, *in_calendar(period))
         ):
             figures = sums(view, series, period).items()
-            return {number: Reporters(authors, it.samples <= most) for number, it in figures}
+            return {
+                number: Reporters(authors, own_sums.samples <= most) for number, own_sums in figures
+            }
         segment = f"[slot, time_us - time_us % {DAY_US}, segment]"
         query = f"""SELECT {SERIES}, list_distinct(arg_max({segment}, time_us, {most})),
             count(*) <= {most} FROM {outermost(view, slots, period, most + 1)} GROUP BY 1"""
         return {
-            number: Reporters((*{name for it in segments for name in origin(*it).authors},), is_all)
+            number: Reporters(
+                (*{name for segment in segments for name in origin(*segment).authors},), is_all
+            )
             for number, segments, is_all in view.lake.rows(query)
         }
 
@@ -224,7 +234,7 @@ def reporters(view: View, series: Collection[Bound], period: Period) -> dict[int
 
 
 def readings(
-    view: View, series: Collection[Bound], period: Period, *, boolean: bool
+    view: View, series: Collection[ReadableSeries], period: Period, *, boolean: bool
 ) -> dict[int, Readings]:
     """Returns counters in a period and `CONTEXT` beyond their reach. The caller bounds them."""
     counted, (from_us, to_us), beyond = Counted.of(boolean), in_calendar(period), CONTEXT + 2

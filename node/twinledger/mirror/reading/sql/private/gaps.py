@@ -23,7 +23,7 @@ from twinledger.core.twins.private.bindings import SeriesBinding
 from twinledger.core.twins.private.collections import find_collection, first_kept_day
 from twinledger.core.twins.private.keys import ALL_HOURS, slot_of
 from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX, Origin
-from twinledger.mirror.reading.sql.bindings import Bound, lacks_lake, needs_extra
+from twinledger.mirror.reading.sql.bindings import ReadableSeries, lacks_lake, needs_extra
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.sql.private.fleet import in_calendar
 from twinledger.mirror.reading.view import View
@@ -37,13 +37,13 @@ def overlaps(binding: SeriesBinding, period: Period) -> bool:
     return max(binding.from_us, period.from_us) < min(binding.reach_us, period.to_us)
 
 
-def of_series(view: View, series: Bound, period: Period) -> tuple[Gap, ...]:
+def of_series(view: View, series: ReadableSeries, period: Period) -> tuple[Gap, ...]:
     """Returns the gaps of one series, by time."""
     return merged(of_fleet(view, [series], period))
 
 
-def of_fleet(view: View, series: Collection[Bound], period: Period) -> dict[Gap, set[str]]:
-    """Returns each gap of some series with the twins that have it."""
+def of_fleet(view: View, series: Collection[ReadableSeries], period: Period) -> dict[Gap, set[str]]:
+    """Returns each gap of `series` with the twins that have it."""
     period = in_calendar(period)
     result = defaultdict[Gap, set[str]](set)
     terms = cache(partial(_by_terms, view, period))
@@ -66,7 +66,7 @@ def of_fleet(view: View, series: Collection[Bound], period: Period) -> dict[Gap,
 
 
 def check_figures(view: View, gaps: Iterable[Gap], twin_ids: Collection[str]) -> None:
-    """Raises ANSWER_INCOMPLETE if the view must be whole, and some twins' figures lack samples."""
+    """Raises ANSWER_INCOMPLETE if the view must be whole and figures of `twin_ids` lack samples."""
     if view.must_be_whole and twin_ids:
         refuse_figures(gaps, first_few(sorted(twin_ids), _NAMED_MAX))
 
@@ -109,9 +109,9 @@ def _in_lake(
 
 
 def omitted(
-    view: View, series: Collection[Bound], heights: range
-) -> Iterator[tuple[Bound, Origin, Gap]]:
-    """Yields what some blocks lack of a few series, each part with its transaction."""
+    view: View, series: Collection[ReadableSeries], heights: range
+) -> Iterator[tuple[ReadableSeries, Origin, Gap]]:
+    """Yields what the blocks in `heights` lack of a few series, each part with its transaction."""
     for bound in series:
         for position in bound.readable:
             slot = bound.slot(position)
@@ -121,7 +121,7 @@ def omitted(
                 yield bound, origin, omission_gap(omission, day, ALL_HOURS)
 
 
-def doubted_days(view: View, series: Bound) -> list[Gap]:
+def doubted_days(view: View, series: ReadableSeries) -> list[Gap]:
     """Returns the days of a series that rest on a disputed or unconfirmed seal."""
     collections = {series.bindings[position].collection for position in series.readable}
     return [gap for collection in sorted(collections) for gap in view.lake.doubts(collection)]
@@ -155,7 +155,7 @@ def _is_open(view: View, binding: SeriesBinding, period: Period) -> bool:
     return from_us < min(binding.reach_us + SAMPLE_LEAD_US_MAX, period.to_us)
 
 
-def is_closed(view: View, series: Bound, period: Period) -> bool:
+def is_closed(view: View, series: ReadableSeries, period: Period) -> bool:
     """Returns whether the reader may read no part of a period."""
     readable = (series.bindings[position] for position in series.readable)
     if any(overlaps(binding, period) and _is_open(view, binding, period) for binding in readable):
@@ -163,7 +163,7 @@ def is_closed(view: View, series: Bound, period: Period) -> bool:
     return not series.readable or any(overlaps(binding, period) for binding in series.bindings)
 
 
-def refusal(view: View, series: Bound, period: Period) -> LedgerError:
+def refusal(view: View, series: ReadableSeries, period: Period) -> LedgerError:
     """Returns why the reader gets nothing of a period, with one of the `REFUSALS`."""
     subject = f"{series.key} of {series.twin_id}"
     near = [binding for binding in series.bindings if overlaps(binding, period)] or series.bindings
@@ -183,7 +183,9 @@ def warnings(gaps: Sequence[Gap]) -> tuple[str, ...]:
 def fleet_warnings(gaps: dict[Gap, set[str]]) -> tuple[str, ...]:
     """Returns a sentence for each of the newest gaps, with its twins."""
     newest = sorted(gaps, key=lambda gap: (-gap.to_us, gap.sentence))[:_NAMED_MAX]
-    return _first([f"{first_few(sorted(gaps[it]), _NAMED_MAX)}: {it}" for it in newest], len(gaps))
+    return _first(
+        [f"{first_few(sorted(gaps[gap]), _NAMED_MAX)}: {gap}" for gap in newest], len(gaps)
+    )
 
 
 def _first(sentences: list[str], count: int) -> tuple[str, ...]:

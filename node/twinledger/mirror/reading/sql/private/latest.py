@@ -16,7 +16,7 @@ from twinledger.mirror.database import schema, values
 from twinledger.mirror.database.deriving.typed_values import Item, items_of
 from twinledger.mirror.reading.answers import SERIES_PREFIX, Value
 from twinledger.mirror.reading.sql import bindings, large_values
-from twinledger.mirror.reading.sql.bindings import Bound
+from twinledger.mirror.reading.sql.bindings import ReadableSeries
 from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.sql.private import fleet, gaps
@@ -30,16 +30,18 @@ def until(moment: Moment) -> Period:
     return Period.of(None, None if moment.time_us is None else moment.time_us + 1)
 
 
-def rows(moment: Moment, series: Collection[Bound]) -> dict[int, Logged]:
-    """Returns the last readable private sample of each series, by `Bound.number`."""
+def rows(moment: Moment, series: Collection[ReadableSeries]) -> dict[int, Logged]:
+    """Returns the last readable private sample of each series, by `ReadableSeries.number`."""
     view = moment.view
     period = until(moment)
 
     def ask(slots: list[int]) -> dict[int, Logged]:
         later = fleet.changed_later(view, ALWAYS)
         newest = _last_in(view, view.lake.totals(slots))
-        unknown = later | {number for number, it in newest.items() if it.time_us >= period.to_us}
-        result = {number: it for number, it in newest.items() if number not in unknown}
+        unknown = later | {
+            number for number, sample in newest.items() if sample.time_us >= period.to_us
+        }
+        result = {number: sample for number, sample in newest.items() if number not in unknown}
         end_us = min(period.to_us, view.visibility.time_us)
         for from_us in (end_us - HOUR_US, end_us - DAY_US, 0):  # most have a recent one
             if rest := [slot for slot in slots if slot >> SERIES_SHIFT in unknown]:
@@ -57,7 +59,9 @@ def _last_in(view: View, table: str) -> dict[int, Logged]:
     return {row[0]: Logged(*row[1:]) for row in listed}
 
 
-def is_last(moment: Moment, series: Bound, row: Logged | None, public_us: int | None) -> bool:
+def is_last(
+    moment: Moment, series: ReadableSeries, row: Logged | None, public_us: int | None
+) -> bool:
     """Returns whether a private sample is the last, given the time of the last public one."""
     if row is None or (public_us is not None and public_us > row.time_us):
         return False
@@ -67,7 +71,9 @@ def is_last(moment: Moment, series: Bound, row: Logged | None, public_us: int | 
     return not any(gaps.overlaps(binding, rest) for binding in series.hidden if not binding.erased)
 
 
-def public_is_last(moment: Moment, series: Bound, row: Logged | None, public_us: int) -> bool:
+def public_is_last(
+    moment: Moment, series: ReadableSeries, row: Logged | None, public_us: int
+) -> bool:
     """Returns whether a series' last public sample is its last."""
     if series.hidden and moment.time_us is None:
         return False
@@ -76,7 +82,7 @@ def public_is_last(moment: Moment, series: Bound, row: Logged | None, public_us:
     return not gaps.of_series(moment.view, series, Period(public_us, until(moment).to_us))
 
 
-def doubts(moment: Moment, series: Collection[Bound]) -> dict[Gap, set[str]]:
+def doubts(moment: Moment, series: Collection[ReadableSeries]) -> dict[Gap, set[str]]:
     """Returns the gaps that put a last sample in doubt, with their twins."""
     last = rows(moment, series)
     result = {}
@@ -90,7 +96,7 @@ def doubts(moment: Moment, series: Collection[Bound]) -> dict[Gap, set[str]]:
     return {gap: twin_ids for gap, twin_ids in result.items() if twin_ids}
 
 
-def value_of(view: View, series: Bound, row: Logged) -> Value:
+def value_of(view: View, series: ReadableSeries, row: Logged) -> Value:
     """Returns a private sample with its origin."""
     log = Log(view, series)
     value = large_values.decode(view, row.json, row.number)
@@ -103,20 +109,20 @@ def value_of(view: View, series: Bound, row: Logged) -> Value:
 
 
 def merged(
-    moment: Moment, series: Collection[Bound], public: Iterable[tuple[str, Value]]
+    moment: Moment, series: Collection[ReadableSeries], public: Iterable[tuple[str, Value]]
 ) -> Iterator[tuple[str, Value]]:
     """Yields twins with their last samples, given the last public ones and the private series."""
     by_number = {bound.number: bound for bound in series}
     fleet.changes(moment.view, series)
-    for twin_id, it in chosen(moment, series, public):
-        if isinstance(it, Logged):
-            yield twin_id, value_of(moment.view, by_number[it.slot >> SERIES_SHIFT], it)
+    for twin_id, latest in chosen(moment, series, public):
+        if isinstance(latest, Logged):
+            yield twin_id, value_of(moment.view, by_number[latest.slot >> SERIES_SHIFT], latest)
         else:
-            yield twin_id, it
+            yield twin_id, latest
 
 
 def chosen(
-    moment: Moment, series: Collection[Bound], public: Iterable[tuple[str, Value]]
+    moment: Moment, series: Collection[ReadableSeries], public: Iterable[tuple[str, Value]]
 ) -> Iterator[tuple[str, Value | Logged]]:
     """Like `merged`, but looks up no origin of a private sample."""
     last = rows(moment, series)

@@ -1,4 +1,4 @@
-"""The private samples of one series, as far as the reader may have them."""
+"""Reads the samples of one private series that the reader may see."""
 
 from bisect import bisect_left
 from collections.abc import Callable, Sequence
@@ -15,7 +15,7 @@ from twinledger.core.twins.records import Origin
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Bucket
 from twinledger.mirror.reading.sql import bindings
-from twinledger.mirror.reading.sql.bindings import Bound, slots_of
+from twinledger.mirror.reading.sql.bindings import ReadableSeries, slots_of
 from twinledger.mirror.reading.sql.periods import Numbers, Period
 from twinledger.mirror.reading.sql.private import fleet
 from twinledger.mirror.reading.sql.private.fleet import (
@@ -33,7 +33,7 @@ ARRIVALS: Final = 1 << 62
 _POSITION_BITS: Final = 24
 _CELLS_MAX: Final = 40_000
 _DENSE_CELLS_MAX: Final = 10_000
-"""Listing so many buckets, even empty ones, costs less than reading the samples once more."""
+"""Listing this many buckets, even empty ones, costs less than reading the samples once more."""
 
 
 class Logged(NamedTuple):
@@ -63,7 +63,7 @@ class Log:
     """Some samples of a series that has a readable binding. `conversions` are as in `Numbers`."""
 
     view: View
-    series: Bound
+    series: ReadableSeries
     counted: Counted = Counted.ALL
     conversions: tuple[tuple[int, Conversion], ...] = ()
 
@@ -107,7 +107,7 @@ class Log:
     def heights(self, period: Period) -> list[int]:
         """Returns the first and the last block that recorded a period's samples, if it has any."""
         (row,) = self._rows("min(height), max(height)", period)
-        return [each for each in row if each is not None]
+        return [height for height in row if height is not None]
 
     def first_heights(self, period: Period) -> list[int]:
         """Returns the first of `heights`, without reading the files of later blocks."""
@@ -203,7 +203,7 @@ class Log:
 
     def _listed(self, period: Period, condition: str, direction: str, limit: int) -> list[Logged]:
         columns = f"{', '.join(ORDER)}, height, {self._number()}, json"
-        order = ", ".join(f"{each} {direction}" for each in ORDER)
+        order = ", ".join(f"{column} {direction}" for column in ORDER)
         slots = slots_of([self.series])
         wanted = f"{self.counted} AND {condition}"
         samples = fleet.outermost(self.view, slots, period, limit, wanted, last=direction == "DESC")
@@ -218,7 +218,9 @@ class Log:
         return self.view.lake.rows(f"{self._select(columns, period)} {rest}")
 
 
-def recorded_after(view: View, series: Sequence[Bound], height: int, limit: int) -> list[Logged]:
+def recorded_after(
+    view: View, series: Sequence[ReadableSeries], height: int, limit: int
+) -> list[Logged]:
     """Returns samples as they were recorded after a height, in order; any `limit` of more."""
     table = view.lake.samples(
         slots_of(series), after_height=height, height=view.height, as_recorded=True

@@ -9,7 +9,7 @@ from sqlalchemy import Select
 
 from twinledger.mirror.reading.answers import Bucket, UnrankedReason
 from twinledger.mirror.reading.sql import bindings
-from twinledger.mirror.reading.sql.bindings import Bound
+from twinledger.mirror.reading.sql.bindings import ReadableSeries
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.sql.private import fleet, gaps
 from twinledger.mirror.reading.sql.private.fleet import Counted
@@ -23,7 +23,7 @@ class Entrants(NamedTuple):
     """The twins for which a ranking's path is a private series, by id."""
 
     view: View
-    series: Mapping[str, Bound]
+    series: Mapping[str, ReadableSeries]
 
     @classmethod
     def of(cls, view: View, holders: Mapping[str, Select[Any]]) -> Self:
@@ -34,7 +34,7 @@ class Entrants(NamedTuple):
         return cls(view, {bound.twin_id: bound for bound in every})
 
     def among(self, twin_ids: Iterable[str]) -> Self:
-        """Returns those of some twins."""
+        """Returns only the private series of `twin_ids`."""
         return self._replace(
             series={twin_id: self.series[twin_id] for twin_id in twin_ids if twin_id in self.series}
         )
@@ -81,7 +81,9 @@ class Entrants(NamedTuple):
         result = defaultdict(list)
         empty = [series for name, series in self.series.items() if name not in sums]
         changes = fleet.changes(view, empty)
-        result[UnrankedReason.NO_NUMBERS] = [name for name, it in sums.items() if not it.numbers]
+        result[UnrankedReason.NO_NUMBERS] = [
+            name for name, own_sums in sums.items() if not own_sums.numbers
+        ]
         for bound in empty:
             reason = UnrankedReason.NO_VALUES
             if bound.number in changes and Log(view, bound).changes(period):
