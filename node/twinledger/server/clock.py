@@ -114,7 +114,7 @@ class Clock:
         return timer_us + self._median(self.machine_us() - timer_us)
 
     def reached_us(self, nodes: int) -> int:
-        """Returns a time that the clocks of most of so many nodes have reached; 0 if unknown."""
+        """Returns a time that most clocks of `nodes` nodes have reached; 0 if unknown."""
         timer_us = self.timer_us()
         every = sorted((*self._others.values(), self.machine_us() - timer_us), reverse=True)
         return timer_us + every[nodes // 2] + self.skipped_us if nodes // 2 < len(every) else 0

@@ -22,7 +22,7 @@ _OPEN_MAX: Final = 10_240
 _DATABASES: Final = 5
 """LevelDB keeps up to a fifth of the limit open for reading (util/env_posix.cc, MaxOpenFiles)."""
 _OWN: Final = 128
-"""Logs, threads and listeners take some 40; the rest is for streams to peers, and for snapshots."""
+"""Logs, threads and listeners take about 40; the rest is for streams to peers and for snapshots."""
 _LEAST: Final = 64
 """The fewest connections with which a node is of any use."""
 _LEAST_LIMIT: Final = (_OWN + _LEAST) * _DATABASES // (_DATABASES - 1)
@@ -73,7 +73,7 @@ def shares_of(wanted: ConnectionsSection) -> ConnectionsSection:
 def when_files_open[**Arguments, Result](
     action: Callable[Arguments, Result], *args: Arguments.args, **kwargs: Arguments.kwargs
 ) -> Result:
-    """Runs an action, and retries it for some seconds while no more files can be opened.
+    """Runs an action, and retries it for a few seconds while no more files can be opened.
 
     It sleeps, so it must not run on the event loop. The action must be safe to repeat.
 

@@ -1,4 +1,4 @@
-"""The common pace of a node's periodic checks: brisk while something happens, slow when idle.
+"""Schedules a node's periodic checks: often while something happens, rarely when it is idle.
 
 Waking up costs more than most checks do, so they all wake up together.
 """

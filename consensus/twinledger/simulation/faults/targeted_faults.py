@@ -91,7 +91,7 @@ class TargetedFaults:
     def _crash(
         self, fault: str, process: Process, *, rarer: int = 1, briefly: bool = False
     ) -> None:
-        """Crashes a running node with some probability, between two of its sends."""
+        """Crashes a running node at random, between two of its sends."""
         if (
             fault in self._enabled
             and process.up

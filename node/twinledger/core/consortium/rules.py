@@ -23,11 +23,11 @@ class Rules:
     admit_member_percent: int = 50
     """A proposal to admit a member passes when more than this share of the members approve."""
     remove_member_percent: int = 50
-    """The same for removing one."""
+    """A proposal to remove a member passes when more than this share approve."""
     change_rules_percent: int = 66
-    """The same for changing rules or limits, and for granting namespaces."""
+    """A proposal on rules, limits or namespaces passes when more than this share approve."""
     change_protocol_percent: int = 66
-    """The same for a protocol version and the height it begins at."""
+    """A proposal of a protocol version and its height passes when more than this share approve."""
     proposal_lifetime_us: int = 604_800_000_000
     """How long after its block time a proposal can be voted on."""
     require_models: int = 0

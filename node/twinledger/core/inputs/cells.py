@@ -1,4 +1,4 @@
-"""What the text of one cell may mean, and how twinledger writes a value so that it means one."""
+"""Reads the possible meanings of a cell's text, and writes values so that each has only one."""
 
 import json
 import math

@@ -53,7 +53,7 @@ def is_in_doubt(text: str, value: object, *, is_measured: bool) -> bool:
 
 
 def may_be_padding(numerals: Sequence[str]) -> bool:
-    """Returns whether the zeros with which some numbers of a column begin are a logger's."""
+    """Returns whether the leading zeros in a column's `numerals` may be a logger's padding."""
     if any("." in numeral or "," in numeral for numeral in numerals):
         return True
     codes = filter(_CODE.fullmatch, numerals)

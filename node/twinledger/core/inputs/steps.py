@@ -1,4 +1,4 @@
-"""Cuts time into steps that follow a zone's clock and calendar."""
+"""Divides time into intervals that follow a zone's clock and calendar."""
 
 from bisect import bisect_left
 from datetime import UTC, date, timedelta, tzinfo

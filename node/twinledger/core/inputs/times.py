@@ -93,7 +93,7 @@ def iso_time(text: str) -> datetime | None:
 
 
 def counted_ns(count: float | Decimal, unit: str) -> int:
-    """Returns so many of `UNITS_NS` in nanoseconds. A double is exact only to a microsecond."""
+    """Returns `count` of a unit in `UNITS_NS` as nanoseconds. A double is exact only to 1 us."""
     if not isinstance(count, float):
         return int(count * UNITS_NS[unit])
     fraction, whole = math.modf(count)

@@ -217,7 +217,7 @@ def decode(raw: bytes) -> CanonicalValue:
 
 
 def ascii_text(raw: bytes) -> str | None:
-    """Returns the ASCII text that some bytes encode, or None. It is faster than ``decode``."""
+    """Returns the ASCII text that `raw` encodes, or None. It is faster than ``decode``."""
     size = len(raw) - _HEADER_BYTES
     if size < 0 or raw[0] != _STRING or read_i32_be(raw, 1) != size:
         return None
@@ -295,7 +295,7 @@ class _Reader:
             raise LedgerError(Code.MALFORMED, "bytes follow a canonical value")
 
     def _skip(self, size: int) -> int:
-        """Passes over some bytes, and returns the offset of the first."""
+        """Passes over `size` bytes, and returns the offset of the first."""
         start = self.offset
         self.offset = end = start + size
         if end > len(self.raw):

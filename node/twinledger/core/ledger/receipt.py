@@ -307,7 +307,7 @@ class Firing:
 
     @property
     def has_left_out(self) -> bool:
-        """Whether a node says that it fired without some action, such as an outdated command."""
+        """Whether a node says that it fired without an action, such as an outdated command."""
         return not self.failed and self.code != ""
 
 

@@ -39,7 +39,7 @@ def shortened(text: str, length_max: int, ending: str = "...") -> str:
 
 
 def first_few(texts: Sequence[str], most: int = 5) -> str:
-    """Returns the first of some texts as `a, b and 7 more`."""
+    """Returns the first `most` of `texts` as `a, b and 7 more`."""
     more = len(texts) - most
     return ", ".join(texts[:most]) + (f" and {more:,} more" if more > 0 else "")
 

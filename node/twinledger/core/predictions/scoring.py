@@ -157,9 +157,9 @@ class AnomalyScore:
 
     Attributes:
         events: The events from the first score to one window after the last.
-        caught: Those that an alarm announced.
+        caught: The events that an alarm announced.
         missed: The others since the first prediction, also if their scores were late or left out.
-        hindsight: Those that the ledger had before the first prediction.
+        hindsight: The events that the ledger had before the first prediction.
         mean_lead_us: The mean lead of the caught ones; None if there are none.
         alarms_us: The beginning of each alarm.
         false_alarms: The alarms that no event followed within the window.

@@ -37,7 +37,7 @@ def position_of(sides: int, levels: int) -> str:
 
 
 def fits_index(index: int, sides: int, levels: int) -> bool:
-    """Returns whether the leaf at an index can have these sides in a tree of some size."""
+    """Returns whether the leaf at an index can have these sides in a tree of any size."""
     for depth in range(levels + 1):
         # Below `depth` the path has a hash at every level; above it, only hashes on the left.
         upper = (index >> depth).bit_count()

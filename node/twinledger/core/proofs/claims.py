@@ -220,7 +220,7 @@ class LeafProof:
 
 @frozen
 class PartProof:
-    """A twin's record under a state root, and some leaves of its tree, keys ascending."""
+    """A twin's record under a state root, and the disclosed leaves of its tree, keys ascending."""
 
     id: str
     record: bytes
@@ -230,7 +230,7 @@ class PartProof:
 
 @frozen
 class PartsClaim:
-    """Claims twins' records and some of their leaves after a block; ids ascending."""
+    """Claims twins' records and selected leaves after a block; ids ascending."""
 
     kind: ClassVar[str] = "parts"
     block: BlockProof
@@ -287,7 +287,7 @@ class ReceiptProof:
         sides: As in TransactionClaim.
         transaction: The transaction that it names. None hides it, so that a rule's alarm can be
             shown without the batch of readings that caused it.
-        effects: Those of the receipt's canonical effects that are disclosed, in order.
+        effects: The receipt's canonical effects that are disclosed, in order.
     """
 
     receipt: bytes
@@ -348,7 +348,7 @@ class DayProof:
         seal: The number of the seal that is used, or 0.
         links: The links of all later segments, joined.
         excerpt: An excerpt of the seal.
-        segments: Those later segments that could hold a part of the period.
+        segments: The later segments that could hold a part of the period.
     """
 
     lacks: str

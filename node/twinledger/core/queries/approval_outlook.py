@@ -1,4 +1,4 @@
-"""Whom an open approval waits for, and which rules it would end. Nodes and mirrors both ask."""
+"""Finds whom an open approval waits for, and which rules it would end, for nodes and mirrors."""
 
 from collections.abc import Sequence
 
@@ -34,7 +34,7 @@ def waits_for(
 def changed_bindings(
     state: StateView, twin: TwinRecord, operations: Sequence[Operation]
 ) -> tuple[list[str], list[str]]:
-    """Returns the rules that some operations would end for a twin, and those to begin."""
+    """Returns the rules that `operations` would end for a twin, and those that they would begin."""
     moves = moves_of(twin.twin_id, operations)
     freed = {
         operation.end_rule.rule

@@ -1,4 +1,4 @@
-"""Finds the parties whose signatures some operations need besides the asker's, and their signers.
+"""Finds the parties that must sign an approval's operations besides the asker, and their signers.
 
 This only advises the asker. Execution judges the rights again, so a mistake here can leave an
 approval waiting, but never executes one.
@@ -301,7 +301,7 @@ def _mended(state: SortedState, twin: TwinRecord, correction: Any) -> Iterator[s
 
 
 def _consents(state: SortedState, rules: Iterable[str]) -> Iterator[SignOff]:
-    """Yields a demand for each remaining party of some rules."""
+    """Yields a demand for each remaining party of `rules`."""
     for terms in filter(None, (binding.find_terms(state, rule) for rule in rules)):
         yield from (
             _voter_of(party) for party in terms.parties if not is_removed(state, MemberName(party))

@@ -164,7 +164,7 @@ class ByBlockTime:
         self._tallies: dict[bytes, int] = {}
 
     def add(self, update: Update) -> None:
-        """Applies the twin's next update. Those about parts that are hidden may be left out.
+        """Applies the twin's next update. Updates about hidden parts may be left out.
 
         Raises:
             ModelNeededError: add the model and repeat the call.

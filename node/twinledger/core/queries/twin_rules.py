@@ -27,8 +27,8 @@ class Bindings:
 
     Attributes:
         versions: All of them, in the order in which they run.
-        accepted: Those that its owner has accepted for it, some of which may be displaced.
-        followed: Those that bind it whatever its owner has accepted.
+        accepted: The versions that its owner has accepted for it, some of which may be displaced.
+        followed: The versions that bind it whatever its owner has accepted.
         ended: The versions of the second edition that the supposed moves have ended.
     """
 
@@ -39,7 +39,7 @@ class Bindings:
 
 
 def moves_of(twin_id: str, operations: Iterable[Operation]) -> list[pb.TwinMove]:
-    """Returns the transfers and migrations of a twin among some operations."""
+    """Returns the transfers and migrations of a twin among `operations`."""
     return [
         pb.TwinMove(owner=operation.transfer_twin.new_owner, model=operation.migrate_twin.model)
         for operation in operations
@@ -48,7 +48,7 @@ def moves_of(twin_id: str, operations: Iterable[Operation]) -> list[pb.TwinMove]
 
 
 def bindings(state: StateView, twin: TwinRecord, moves: Iterable[pb.TwinMove] = ()) -> Bindings:
-    """Returns the versions that would bind a twin after some moves, if those succeed."""
+    """Returns the versions that would bind a twin after `moves`, if those succeed."""
     followed = _in_force(state, binding.load_followed(state, twin.twin_id))
     ended = []
     accepted = _in_force(state, binding.accepted_versions(state, twin))

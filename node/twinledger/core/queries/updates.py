@@ -25,7 +25,7 @@ def updates_of(
     receipts: Sequence[bytes],
     indexes: Container[int] | None = None,
 ) -> Iterator[pb.TwinUpdate]:
-    """Yields the updates made by all or some of a block's transactions, in chain order."""
+    """Yields the updates of a block's transactions, or of those at `indexes`, in chain order."""
     for index, (raw, receipt_bytes) in enumerate(zip(transactions, receipts, strict=True)):
         if indexes is not None and index not in indexes:
             continue

@@ -15,7 +15,7 @@ from twinledger.core.segments.leaves import bad_segment
 from twinledger.core.segments.scans import types_of
 
 DECIMALS_MAX: Final = 9
-"""The kinds up to this are doubles with so many decimals."""
+"""A column of kind n, for n up to this, holds doubles with n decimals."""
 INTS: Final = 16
 BITS: Final = 17
 OTHERS: Final = 18
@@ -72,7 +72,7 @@ def _unit(numbers: list[int]) -> int:
 
 
 def unpack_column(raw: bytes, count: int) -> list[int]:
-    """Returns the ints of a column that must have so many, or raises BAD_SEGMENT."""
+    """Returns the ints of a column that must have `count` of them, or raises BAD_SEGMENT."""
     if not count and not raw:
         return []
     if not count or len(raw) < _HEAD.size:

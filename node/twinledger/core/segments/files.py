@@ -252,19 +252,19 @@ class SegmentFile:
         return raw if len(raw) == row.expanded and stream.eof and not stream.unused_data else b""
 
     def pages(self, keys: Sequence[int] | None = None) -> Iterator[tuple[bytes, Page | None]]:
-        """Yields each node and page; or only those that could hold one of some ascending keys."""
+        """Yields each node and page; or only those that could hold one of the ascending `keys`."""
         for number in range(len(self.rows)) if keys is None else self.pages_with(keys):
             yield self.rows[number].node, self.page(number)
 
     def pages_with(self, keys: Sequence[int]) -> list[int]:
-        """Returns the numbers of the pages that could hold one of some ascending keys."""
+        """Returns the numbers of the pages that could hold one of the ascending `keys`."""
         if not keys:
             return []
         first, end = (bisect_left(self.rows, (key.to_bytes(8),)) for key in (keys[0], keys[-1] + 1))
         return [at for at in range(max(first - 1, 0), end) if tree.meets(self.rows[at].node, keys)]
 
     def excerpt(self, keys: Sequence[int], shows_body: tree.ShowsBody) -> list[bytes]:
-        """Returns the excerpt for some ascending keys. Blanks and unreadable pages are cut off."""
+        """Returns the excerpt for ascending `keys`. Blanks and unreadable pages are cut off."""
 
         def open_page(node: bytes) -> list[bytes]:
             page = self.page(bisect_left(self.rows, (node,)))
@@ -281,7 +281,7 @@ class SegmentFile:
         )
 
     def without(self, slots: Sequence[int]) -> Iterator[bytes]:
-        """Yields the pieces of a file with the same root, and nothing of some ascending slots."""
+        """Yields the pieces of a file with the same root, and nothing of the ascending `slots`."""
         rows = list(self.rows)
         erased = set(slots)
         for number, row in enumerate(self.rows):
@@ -296,7 +296,7 @@ class SegmentFile:
 
 
 def erased_limits(limits: FileLimits) -> FileLimits:
-    """Returns the limits of a file that was packed again without some leaves."""
+    """Returns the limits of a file that was packed again without erased leaves."""
     more = limits.pages * LEAVES_MAX * _BLANK_BYTES
     expanded = 2 * limits.expanded_bytes + more
     return limits._replace(

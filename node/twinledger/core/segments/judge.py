@@ -46,7 +46,7 @@ _Conform = Callable[[Any], object]
 
 
 class _Permit(NamedTuple):
-    """What some authors may put into one binding, in the blocks of these heights and times."""
+    """What an entry's authors may put into one binding, in blocks of these heights and times."""
 
     heights: range
     times_us: range

@@ -230,6 +230,6 @@ class Omission(NamedTuple):
         return cls(*note)
 
     def concerns(self, slot: int, hours: int) -> bool:
-        """Returns whether it could hold samples of a binding in one of some hours."""
+        """Returns whether it could hold samples of a binding in an hour of the bit mask `hours`."""
         in_range = self.first_key <= slot | PART_MASK and slot <= self.last_key
         return in_range and bool(self.hours & hours)

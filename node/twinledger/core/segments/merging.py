@@ -84,7 +84,7 @@ class CorrectedHour(NamedTuple):
         values: Their values.
         positions: The position of each among the samples that were recorded.
         corrections: The corrections that met a sample, in order.
-        ineffective: Those that met none.
+        ineffective: The corrections that met no sample.
     """
 
     times_us: list[int]

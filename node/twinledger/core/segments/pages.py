@@ -25,7 +25,7 @@ _HAS_NOTES: Final = 32
 _SEED_BYTES: Final = 32
 _HASH_BYTES: Final = 32
 _FEW_SAMPLES: Final = 8
-"""Below so many samples a leaf, choosing a kind for each leaf costs more than it saves."""
+"""Below this number of samples a leaf, choosing a kind for each leaf costs more than it saves."""
 
 
 class Page:
@@ -49,7 +49,7 @@ class Page:
         self.node = self._tree.root
 
     def without(self, slots: Container[int]) -> Page:
-        """Returns the page with blanks for the leaves of some bindings; itself if it has none.
+        """Returns the page with blanks for the leaves of `slots`; itself if it has none.
 
         The seed is left out, or a holder could find a blank's few samples by trying them all.
         """
@@ -63,7 +63,7 @@ class Page:
         return Page(leaves, b"\x01" + b"".join(kept))
 
     def excerpt(self, keys: Sequence[int], shows_body: tree.ShowsBody) -> list[bytes]:
-        """Returns the excerpt for some ascending keys. A blank is cut off."""
+        """Returns the excerpt for ascending `keys`. A blank is cut off."""
 
         def open_leaf(node: bytes) -> list[bytes]:
             position = bisect_left(self._nodes, node)
@@ -109,7 +109,7 @@ class Page:
 
     @classmethod
     def unpack(cls, raw: bytes, leaves: int, samples: int) -> Page:
-        """Reads a page that must have so many leaves and samples, or raises a LedgerError."""
+        """Reads a page that must have these counts of leaves and samples, or raises LedgerError."""
         items: Any = decode(raw)
         if type(items) is not list or list(map(type, items)) != [bytes] * 8:
             raise bad_segment("a page is malformed")

@@ -58,7 +58,7 @@ def greatest(numbers: Sequence[Any]) -> Any:
 
 
 def types_of(values: Iterable[object]) -> set[object]:
-    """Returns the exact types of some values."""
+    """Returns the exact types of `values`."""
     if not _IS_COMPILED or type(values) is not list:
         return set(map(type, values))
     types: set[object] = set()

@@ -1,4 +1,4 @@
-"""The tree of a segment or a seal, and excerpts that prove all that it has under some keys.
+"""The tree of a segment or a seal, and excerpts that prove all its leaves under given keys.
 
 Each node holds the range of the keys below it, as in a namespaced Merkle tree. So an excerpt shows
 that a key is absent without showing a neighbour, and no writer can put a key into a tree twice.
@@ -33,7 +33,7 @@ def parent(left: bytes, right: bytes) -> bytes:
 
 
 def meets(node: bytes, keys: Sequence[int]) -> bool:
-    """Returns whether one of some ascending keys lies in a node's range."""
+    """Returns whether one of the ascending `keys` lies in a node's range."""
     first, last = key_range(node)
     position = bisect_left(keys, first)
     return position < len(keys) and keys[position] <= last
@@ -67,7 +67,7 @@ class Tree:
         self.root = nodes[0]
 
     def excerpt(self, keys: Sequence[int], open_end: Callable[[bytes], list[bytes]]) -> list[bytes]:
-        """Returns the excerpt for some ascending keys. It visits only the paths to them.
+        """Returns the excerpt for ascending `keys`. It visits only the paths to them.
 
         `open_end` returns the items of a leaf's or a page's node, or none to cut it off.
         """
@@ -96,7 +96,7 @@ class Excerpt:
 
     Attributes:
         figures: The figures of each leaf that it has, by key.
-        leaves: Those of these leaves that it has with their bodies.
+        leaves: The leaves that it has with their bodies.
         cuts: The nodes of the parts that are cut off.
     """
 
@@ -135,5 +135,5 @@ class Excerpt:
         raise bad_segment("an excerpt is malformed")
 
     def hiding(self, keys: Sequence[int]) -> list[bytes]:
-        """Returns the cut parts that could hold one of some ascending keys; none if complete."""
+        """Returns the cut parts that could hold one of the ascending `keys`; none if complete."""
         return [cut for cut in self.cuts if meets(cut, keys)]

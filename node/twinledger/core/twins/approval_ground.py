@@ -1,4 +1,4 @@
-"""The ground of an approval: what its approvers saw, and what must not change while it waits.
+"""The state that an approval's signers saw (its ground), which must not change while it waits.
 
 That is each twin's owner, model, policy, fleet rules, custody and the rules that bind it. Values,
 samples and versions are no part of it, or a device would void every approval of its twin.

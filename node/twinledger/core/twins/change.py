@@ -17,8 +17,8 @@ from twinledger.core.twins.tree import leaf_salt
 
 _REPLACED_BYTES: Final = 2_048
 _REPLACED_WORK: Final = 16
-"""The cost of so many bytes. An operation's own work covers a smaller record. Every property can
-be deleted under the limits that allowed it to be written."""
+"""The cost of `_REPLACED_BYTES`. An operation's own work covers a smaller record. Every property
+can be deleted under the limits that allowed it to be written."""
 
 
 @final
@@ -31,9 +31,9 @@ class Detail:
         twin_id: Its twin.
         name: The key of the series, or the name of the relationship.
         times_us: The times of the samples that it recorded, or to which it gave new values.
-        values: Those values, as the series stores them.
+        values: The values of these samples, as the series stores them.
         span: The series before the operation; None if it had no sample.
-        authors: Those of a correction, which may be an approval's.
+        authors: The authors of a correction, which may be an approval's.
         changed_us: The times of all changes of a correction, ascending.
         recounts: The recounts that a correction took; first that of its own hour.
     """
@@ -112,7 +112,7 @@ def encoded_origin(context: Context, observed_at_us: int | None) -> bytes:
 
 
 def chained_salt(context: Context, key: bytes, previous: bytes | None) -> bytes:
-    """Returns the salt of a state tree's leaf that keeps some of its `previous` record.
+    """Returns the salt of a state tree's leaf that keeps part of its `previous` record.
 
     Whoever sees only this transaction must not be able to test guesses about the rest.
     """

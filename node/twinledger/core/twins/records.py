@@ -285,7 +285,7 @@ class Relationship:
     properties: Mapping[str, CanonicalValue] = field(default_factory=dict, hash=False)
 
     def to_json(self) -> object:
-        """Returns its JSON form, which has `properties` only if there are some."""
+        """Returns its JSON form, which has `properties` only if there are any."""
         fields = record_to_json(self, properties=value_to_json(dict(self.properties)))
         if not self.properties:
             del fields["properties"]

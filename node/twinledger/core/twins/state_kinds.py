@@ -105,13 +105,13 @@ class Readers(Enum):
     NOBODY_ELSE = auto()
     EVERYONE = auto()
     TWIN_READERS = auto()
-    """Those who may read any part of the twin."""
+    """Identities that may read any part of the twin."""
     TWIN_ADMINISTRATORS = auto()
-    """Those who may administer the whole twin."""
+    """Identities that may administer the whole twin."""
     PATH_READERS = auto()
-    """Those whom the twin's policy lets read the leaf's key, or the path that `part` gives."""
+    """Identities that the twin's policy lets read the leaf's key, or the path that `part` gives."""
     APPROVAL_READERS = auto()
-    """Those for whom `Visibility.reads_approval` is true, which needs the record itself."""
+    """Identities for which `Visibility.reads_approval` is true, which needs the record itself."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""Fetches a version from its other holders, and mends one that is damaged.
+"""Fetches or mends a version from other holders; ``replication.retry_queue`` decides on retries.
 
 Nothing is stored before it is checked: the header against the reference, each chunk against the
 header. So when a holder lies or falls silent, the next one continues where it stopped. A holder

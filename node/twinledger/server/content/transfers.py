@@ -1,4 +1,4 @@
-"""The entry to private values and files: builds their parts, which the services call."""
+"""The entry point for private values and files: builds their parts, which the services call."""
 
 import asyncio
 from collections.abc import AsyncGenerator

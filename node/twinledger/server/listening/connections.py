@@ -76,7 +76,7 @@ for that.
 _FRAMING: Final = 2
 """The most that TLS and HTTP/2 multiply the size of a call's messages by."""
 _CONTROL: Final = 16
-"""For every so many bytes sent to a client, it may send one byte of flow control."""
+"""A client may send one byte of flow control for each `_CONTROL` bytes sent to it."""
 TCP_INFO: Final = 11
 """An option of Linux, which Python does not define elsewhere."""
 _TCP_INFO_SENT: Final = 120
@@ -280,7 +280,7 @@ class Floods:
 
 
 class OpenConnections:
-    """The connections of this process to some ports. Used by one thread at a time."""
+    """The connections of this process to the given ports. Used by one thread at a time."""
 
     def __init__(self, ports: Sequence[Port]) -> None:
         """Looks nothing up yet."""
@@ -293,7 +293,7 @@ class OpenConnections:
         """The lookups since the files were listed, which takes a system call for each."""
 
     def look(self, expected: AbstractSet[str] = frozenset()) -> list[Connection]:
-        """Returns the open connections, oldest first. Those of `expected` peers are never missed.
+        """Returns the open connections, oldest first. No `expected` peer's is ever missed.
 
         Raises:
             OSError: no more files can be opened, and the lookup needs one.

@@ -460,7 +460,7 @@ class LeaderWatch:
         )
 
     def _leads_too_few(self, now_s: float) -> bool:
-        """Returns whether so many voters hear no leader that this one can commit nothing.
+        """Returns whether too few voters hear this leader for it to commit anything.
 
         No transaction need reach this node meanwhile: a client cannot learn then what is private.
         """

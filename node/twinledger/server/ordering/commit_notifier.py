@@ -120,7 +120,7 @@ class CommitNotifier[Outcome]:
             await self._advanced.wait()
 
     async def reached_within(self, height: int, seconds: float) -> None:
-        """Waits as `reached` does, but raises HEIGHT_NOT_REACHED after so many seconds."""
+        """Waits as `reached` does, but raises HEIGHT_NOT_REACHED after `timeout_seconds`."""
         try:
             async with asyncio.timeout(seconds):
                 await self.reached(height)

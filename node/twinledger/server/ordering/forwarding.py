@@ -112,7 +112,7 @@ class Forwarder:
         )
 
     def _requeue_refused(self) -> bool:
-        """Queues some refused transactions again, and returns whether there were any.
+        """Queues a batch of refused transactions again, and returns whether there were any.
 
         Their outcome decides the size of the next retry, so only one retry is in flight.
         """

@@ -348,7 +348,7 @@ class Pool:
         return taken
 
     def take_these(self, wanted: Sequence[Pending]) -> list[Pending]:
-        """Does as `take` for those of some transactions that still wait, out of turn."""
+        """Takes the `wanted` transactions that still wait, as `take` does but out of turn."""
         waiting = set(self._unhanded) if wanted else ()
         taken = [self._pending[pending.id] for pending in wanted if pending.id in waiting]
         for pending in taken:
@@ -402,7 +402,7 @@ class Pool:
             self._refused.put_back(account, [*own, *self._unhanded.leave(account)], self._number)
 
     def try_again(self, max_transactions: int, max_bytes: int) -> int:
-        """Queues some held-back transactions for the leader again, and returns how many.
+        """Queues a batch of held-back transactions for the leader again, and returns how many.
 
         At least one if any is held back, however large.
         """

@@ -46,7 +46,7 @@ _GRAIN_US: Final = 1_000_000
 _ROUND_TRIPS_EVERY_S: Final = 0.5
 """How often the core gets the round-trip times to the other nodes, which seldom change."""
 _SILENT_HEARTBEATS: Final = 3
-"""A follower that misses so many heartbeats may have missed blocks too."""
+"""A follower that misses this number of heartbeats may have missed blocks too."""
 
 logger = logging.getLogger(__name__)
 

@@ -14,14 +14,14 @@ from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.queries.segment_notices import may_commit_segments
 
 WATCHED_MAX: Final = 100
-"""The most twins that one call may watch. Each costs some hundred bytes while it is watched."""
+"""The most twins that one call may watch. Each costs a few hundred bytes while it is watched."""
 _AT_ONCE: Final = 100
 """The most watchers woken in one turn of the event loop."""
 
 
 @dataclass(slots=True, eq=False)
 class Watcher:
-    """Waits for updates of some twins, or of those whose ids have a prefix."""
+    """Waits for updates of listed twins, or of twins whose ids have a prefix."""
 
     twin_ids: frozenset[str]
     prefix: str
@@ -124,7 +124,7 @@ class Watchers:
 
 
 def _wake(watchers: list[Watcher]) -> None:
-    """Wakes some watchers now, and the rest after the event loop has polled for I/O."""
+    """Wakes a batch of watchers now, and the rest after the event loop has polled for I/O."""
     for watcher in watchers[:_AT_ONCE]:
         watcher.wake()
     if len(watchers) > _AT_ONCE:

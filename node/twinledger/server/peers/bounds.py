@@ -52,7 +52,7 @@ RETRY_AFTER_US_MAX: Final = 60_000_000
 """The longest retry delay that a node may ask of another."""
 
 QUORUM_PROOF_BYTES_MAX: Final = 64 << 10
-"""The signatures of some 400 nodes."""
+"""The signatures of about 400 nodes."""
 
 _NAME_BYTES: Final = 64
 _SENTENCE_BYTES: Final = 16 << 10

@@ -1,4 +1,4 @@
-"""The order in which holders are asked for an item, and in which missing items are tried.
+"""The order of holders and of items in one fetch; ``retry_queue`` decides when it is tried again.
 
 A holder may be down, slow or lying. Nothing is stored before it is checked, so that costs only
 time: the next holder is asked, and the one that failed is asked last from then on.

@@ -26,7 +26,7 @@ from twinledger.server.storage.content.store import ContentStore
 STREAMS_EACH: Final = 24
 """The open streams of content of one identity or one peer."""
 STREAMS_OF_PARTY: Final = 48
-"""Those of a member's admins together, and those of its other identities."""
+"""The open streams of a member's admins together, and separately of its other identities."""
 FRESH_S: Final = 5.0
 """How long a stream to a peer goes on before this node confirms again that its state is fresh."""
 _CATCH_UP_S: Final = 10.0

@@ -31,7 +31,7 @@ _RETRY_PAUSES_S: Final = (0.2, 0.5, 1.0)
 async def with_progress[Progress](
     work: Coroutine[Any, Any, None], progress: Callable[[], Progress]
 ) -> AsyncGenerator[Progress]:
-    """Does some work, and yields its progress now and then until it is done."""
+    """Runs `work`, and yields its progress now and then until it is done."""
     task = asyncio.create_task(work, name="content")
     try:
         while not (await asyncio.wait([task], timeout=PROGRESS_S / 2))[0]:

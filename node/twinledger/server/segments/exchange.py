@@ -1,4 +1,4 @@
-"""Files and entries on their way between holders.
+"""Transfers the files and entries of segments between their holders.
 
 A holder may lie, or have less than this one may hold. Nothing is kept before all of it is checked,
 so that costs only time, and the next holder is asked.

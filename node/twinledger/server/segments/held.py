@@ -242,7 +242,7 @@ class HeldSegments:
         return open_copy(copy.label, partial(self.read, copy, salvage=salvage))
 
     def read(self, copy: Copy, start: int, length: int, *, salvage: bool = False) -> bytes:
-        """Returns some bytes of a copy, or raises CONTENT_UNAVAILABLE. Damage gets mended."""
+        """Returns a range of a copy's bytes, or raises CONTENT_UNAVAILABLE. Damage gets mended."""
         check_read(0)
         try:
             return copy.read(start, length, salvage=salvage)

@@ -1,4 +1,4 @@
-"""The entry to private series: builds their parts, and reports on them to the operator."""
+"""The entry point for private series: builds their parts, and reports on them to the operator."""
 
 import asyncio
 from collections import Counter

@@ -1,4 +1,4 @@
-"""The time by which the only node of a ledger lets days expire.
+"""The clock by which a ledger with a single node decides that days of private samples expire.
 
 No other clock can tell it a wrong date from a long pause. So after a leap of more than a day its
 time stands still for a day, in which the operator can set the clock.

@@ -166,11 +166,11 @@ class Context:
             raise LedgerError(Code.ACCESS_DENIED, f"only an admin of {member} may do this")
 
     def require_any_admin(self) -> None:
-        """Raises ACCESS_DENIED unless an author is an admin of some member."""
+        """Raises ACCESS_DENIED unless an author is an admin of any member."""
         if not any(a.role is Role.ADMIN for a in self.authors):
             raise LedgerError(Code.ACCESS_DENIED, "it requires an admin of a member")
 
     def require_operator(self) -> None:
-        """Raises ACCESS_DENIED unless an author is an admin or operator of some member."""
+        """Raises ACCESS_DENIED unless an author is an admin or operator of any member."""
         if not any(a.role in VOTERS or a.role is Role.OPERATOR for a in self.authors):
             raise LedgerError(Code.ACCESS_DENIED, "it requires an admin or operator of a member")

@@ -165,7 +165,7 @@ def draft(
 
 
 def lost_heights(fork: int, statements: Sequence[SignedStatement]) -> range:
-    """Returns the heights above the fork that some survivor knows to be committed or signed."""
+    """Returns the heights above the fork that any survivor knows to be committed or signed."""
     return range(
         fork + 1, max((signed.statement.reaches for signed in statements), default=fork) + 1
     )

@@ -94,7 +94,7 @@ class ActiveRule:
 
     @property
     def relationships(self) -> list[str]:
-        """Those of its definition, which walks through all its expressions to find them."""
+        """The relationships of its definition, which must walk all expressions to find them."""
         if self._relationships is None:
             self._relationships = self.definition.relationships
         return self._relationships
@@ -215,7 +215,7 @@ def decode_version(raw: bytes) -> records.VersionRecord:
 
 
 def changes_rules(events: list[Event]) -> bool:
-    """Returns whether these events change which rules bind a twin of some owner and model."""
+    """Returns whether these events change which rules bind the twins of any owner and model."""
     return any(event.kind in _RULE_CHANGES for event in events)
 
 

@@ -322,7 +322,10 @@ class Effects:
         rule: ActiveRule,
         second: Edition2Clauses,
     ) -> None:
-        """Shows an effect to a `when`, which it cannot fire. No trigger makes up for some."""
+        """Shows an effect to a `when`, and records a failure if a firing is lost for good.
+
+        Effects fire no rule, and a later trigger cannot make up for every such firing.
+        """
         own, context = self._own, self._context
         is_lost = second.reads_before or not second.is_timed
         if is_lost and Turn(own, context, self.budget, states, subject, rule, second).became_true():

@@ -1,4 +1,4 @@
-"""The turn of a `when` of the first edition, which sees a twin only as a transaction leaves it."""
+"""Evaluates a first-edition `when` rule, which sees a twin only as a transaction leaves it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Loads and stores a `when`'s memory of a twin, and finds the readings that bear it out."""
+"""Loads and stores what a `when` rule remembers of a twin, and finds its supporting readings."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The twins and firings of a pass, and the turn of a rule of the second edition with one twin."""
+"""Evaluates one second-edition rule on one twin (a turn); also the twins and firings of a pass."""
 
 from __future__ import annotations
 

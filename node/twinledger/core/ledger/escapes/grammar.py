@@ -1,4 +1,4 @@
-"""The escape into one grammar, and back.
+"""Escapes a name so that it fits one grammar of names, and restores the original.
 
 Unicode's tables decide only what is refused. Composition (NFC) never changes for an assigned
 character, and unassigned ones are refused, so every version gives the same result or none.

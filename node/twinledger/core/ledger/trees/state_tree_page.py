@@ -137,7 +137,7 @@ def _hash_of(subtree: Subtree) -> bytes:
 
 
 def replace_slots(page: Page, below: dict[int, Subtree]) -> Page:
-    """Returns the page with other subtrees in some of its 16 slots."""
+    """Returns the page with the subtrees of `below` in their slots, of which it has 16."""
     subtrees = list(page)
     nodes: list[int] = []
     for slot, subtree in below.items():

@@ -14,7 +14,7 @@ from twinledger.core.twins.private.keys import DAY_PART, HOURS, PART_MASK
 
 
 def false_seal_claim(draft: SeriesDraft, day: int, hidden: Container[int]) -> FalseSealClaim:
-    """Returns the claim of the first fault, in any binding but those with some numbers.
+    """Returns the claim of the first fault, in any binding whose number is not `hidden`.
 
     Raises:
         LedgerError: SERIES_IS_PRIVATE, PROOF_TOO_LARGE; BAD_REQUEST if no fault can be shown.

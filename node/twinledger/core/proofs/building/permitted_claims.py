@@ -157,7 +157,7 @@ class PermittedClaims:
         )
 
     def block_transactions(self, request: pb.BlockTransactionsClaim) -> Claim:
-        """Returns the claim of some transactions of a block that the caller may see."""
+        """Returns the claim of the requested transactions of a block that the caller may see."""
         indexes = _bounded(request.indexes)
         is_visible = self.visibility.shows_transaction
         return read_builder.block_transactions_claim(

@@ -66,7 +66,7 @@ def state_claim(builder: Builder, keys: Iterable[bytes], height: int | None = No
 def parts_claim(
     builder: Builder, wanted: Mapping[TwinId, Iterable[bytes]], height: int | None = None
 ) -> PartsClaim:
-    """Returns the claim of twins' records and some of their leaves. Absent ones are left out.
+    """Returns the claim of twins' records and their `wanted` leaves. Absent ones are left out.
 
     Raises:
         LedgerError: HEIGHT_NOT_REACHED, PRUNED, PROOF_TOO_LARGE.
@@ -147,7 +147,7 @@ def block_transactions_claim(
     readable: Readable,
     readable_effect: ReadableEffect = no_effect,
 ) -> TransactionsClaim:
-    """Returns the claim of some transactions of a block, or of only its header.
+    """Returns the claim of a block's transactions at `indexes`, or of only its header.
 
     Raises:
         LedgerError: HEIGHT_NOT_REACHED; PRUNED if its body was pruned.

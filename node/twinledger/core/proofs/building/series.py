@@ -146,7 +146,7 @@ class SeriesDraft:
         return entry.value or b""
 
     def claim(self, scope: Scope, hidden: Container[int], *, with_public: bool) -> SeriesClaim:
-        """Returns the claim of a period, without the bindings that have some numbers.
+        """Returns the claim of a period, without the bindings whose numbers are `hidden`.
 
         Raises:
             LedgerError: SERIES_IS_PRIVATE or SERIES_ERASED if it could show nothing of the period;
@@ -235,7 +235,7 @@ class SeriesDraft:
         return entries
 
     def segment(self, scope: DayScope, entry: SegmentEntry, keys: list[int]) -> SegmentProof:
-        """Returns a segment's leaves with some keys. What is not here is cut off."""
+        """Returns a segment's leaves under `keys`. What is not here is cut off."""
         self._files += 1
         file = self.source.open(scope.collection, scope.day, entry)
         items = [tree.CUT + entry.root] if file is None else file.excerpt(keys, lambda _: True)

@@ -1,4 +1,4 @@
-"""Checks the claim of a case: states of some twins, totals, and receipts, under one head.
+"""Checks the claim of a case: states of twins, totals, and receipts, under one head.
 
 Every item is proven on its own, and the sender chose which to show. So the facts call something
 complete only where the file proves that: the totals of a range, and a property whose every value is
@@ -235,7 +235,7 @@ class _Meanings:
     def of_series(
         self, states: Sequence[Facts], happenings: Sequence[Happening], totals: Facts
     ) -> Facts:
-        """The same for a series, if its twin has one model from its first sample to its last."""
+        """Returns a series' `label` and `unit`, if its twin has one model for all its samples."""
         twins = (
             twin for state in states for twin in state["twins"] if twin["id"] == totals["twin"]
         )

@@ -1,4 +1,4 @@
-"""A run of a twin's entries of custody among a file's state values. Any evidence may have one."""
+"""Reads a twin's consecutive custody entries from the state values of any kind of evidence."""
 
 from __future__ import annotations
 

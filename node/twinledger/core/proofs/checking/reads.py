@@ -91,7 +91,7 @@ def check_state(claim: StateClaim, head: Checkpoint) -> CheckedClaim:
 
 
 def check_parts(claim: PartsClaim, head: Checkpoint) -> CheckedClaim:
-    """Checks the claim of twins' records and some of their properties and relationships."""
+    """Checks the claim of twins' records and their disclosed properties and relationships."""
     header = check_included(head, claim.block)
     with errors_as(Code.PROOF_STATE):
         check_ascending([twin.id.encode() for twin in claim.twins])
@@ -102,7 +102,7 @@ def check_parts(claim: PartsClaim, head: Checkpoint) -> CheckedClaim:
 
 
 def check_transactions(claim: TransactionsClaim, head: Checkpoint) -> CheckedClaim:
-    """Checks the claim of some blocks' transactions and their outcomes."""
+    """Checks the claim of transactions in blocks, and of their outcomes."""
     headers = [check_included(head, block_outcomes.block) for block_outcomes in claim.blocks]
     with errors_as(Code.PROOF_TRANSACTION):
         if not headers:
@@ -173,7 +173,7 @@ def check_value(header: BlockHeader, disclosed: ValueProof) -> None:
 
 
 def checked_part(header: BlockHeader, disclosed: PartProof) -> dict[str, Any]:
-    """Checks a twin's record and some of its leaves, and returns them as JSON."""
+    """Checks a twin's record and its `disclosed` leaves, and returns them as JSON."""
     with errors_as(Code.PROOF_STATE):
         twin_id = names.twin_id(disclosed.id)
         proof = StateProof.decode(disclosed.proof)

@@ -197,7 +197,7 @@ def _public_totals(records: Records, scope: Scope, gaps: list[Gap]) -> Iterator[
 def day_contents(
     claim: SeriesClaim, records: Records, scope: Scope, spans: list[Span], gaps: list[Gap]
 ) -> list[DayContent]:
-    """Checks every day of some spans, and adds a gap for each that has expired."""
+    """Checks every day of `spans`, and adds a gap for each that has expired."""
     ids = sorted({span.binding.collection for span in spans})
     collections = [
         Collection.decode(records.take(collection_key(identifier))) for identifier in ids

@@ -1,4 +1,4 @@
-"""The samples of several series of one twin in one claim, so that each page is opened once.
+"""Checks one claim for the samples of several series of a twin, so that each page is opened once.
 
 It is the claim of a series with more leaves of the twin. Only clients read it: it is in no bundle,
 and its gaps do not say which series they concern.

@@ -28,7 +28,7 @@ _HOURS_NAMED_MAX: Final = 10
 
 
 class ProvenTotals(NamedTuple):
-    """The periods of one series that a claim proves, in order, and some of their corrections."""
+    """The periods of one series that a claim proves, in order, and the disclosed corrections."""
 
     twin_id: str
     series: str

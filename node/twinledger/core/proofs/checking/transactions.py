@@ -72,7 +72,7 @@ def check_outcome(
 
 
 def check_effects(effects: Sequence[bytes], ids: Iterable[bytes]) -> dict[bytes, EffectRecord]:
-    """Checks that disclosed effects have some of these ids, in order; returns them by id.
+    """Checks that the ids of disclosed effects are among `ids`, in order; returns them by id.
 
     Raises:
         LedgerError: MALFORMED.

@@ -67,7 +67,7 @@ class Share:
 
 
 def scan(judge: Judge, readings: Sequence[Reading], holes_us: Sequence[int]) -> list[Episode]:
-    """Returns the episodes of some readings. At each of `holes_us` others may be missing."""
+    """Returns the episodes of `readings`. At each of `holes_us`, readings may be missing."""
     episodes: list[Episode] = []
     current = None
     previous_us = None
@@ -96,7 +96,7 @@ def scan(judge: Judge, readings: Sequence[Reading], holes_us: Sequence[int]) -> 
 
 
 def worst(judge: Judge | None, peaks: Sequence[float | None]) -> float | None:
-    """Returns the first worst of some values. Without a judge only a single one is comparable."""
+    """Returns the first worst of `peaks`. Without a judge, only a single peak is comparable."""
     numbers = [peak for peak in peaks if peak is not None]
     if judge is None:
         return numbers[0] if len(numbers) == 1 else None

@@ -1,4 +1,4 @@
-"""Finds an episode among whose readings somebody else may have inserted one.
+"""Finds the episodes of an alarm into which another author may have inserted a reading.
 
 The sender chooses whose recordings a file proves. So wherever the order of recording allows a later
 insertion, an episode is in doubt unless the file shows its readings to have one author.
@@ -53,8 +53,8 @@ def late_hours(versions: Mapping[int, tuple[int, int]], times_us: Iterable[int])
     """Returns the beginnings of the hours that got a recording after newer readings had come.
 
     Args:
-        versions: The first and the last of each hour with samples, by its beginning.
-        times_us: Those of the samples, hour by hour in the order of recording.
+        versions: The first and the last version of each hour with samples, by its beginning.
+        times_us: The times of the samples, hour by hour in the order of recording.
     """
     result = set[int]()
     least = float("inf")

@@ -33,7 +33,7 @@ _SALE_AND_BACK: Final = 2
 
 
 class Leg(NamedTuple):
-    """A custodian from some time until the next leg.
+    """The period in which one custodian has the twin. It lasts until the next leg.
 
     Attributes:
         custodian: The member.

@@ -54,16 +54,16 @@ class Readings:
     """All samples of a series in a period, unless it has `gaps`.
 
     Attributes:
-        from_us: The file's, or later if the time until then has other readers.
-        to_us: The file's, or earlier likewise.
-        current: As they are after all corrections.
-        corrections: The public ones by hour and revision, then the private ones.
+        from_us: The start of the file's period, or later if the time until then has other readers.
+        to_us: The end of the file's period, or earlier if the time after has other readers.
+        current: The samples as they are after all corrections.
+        corrections: The public corrections by hour and revision, then the private ones.
         hours: The totals of each hour with public samples.
-        recordings: Those that the file proves, by the twin's version.
+        recordings: The recordings that the file proves, by the twin's version.
         other_versions: The versions that a receipt shows to have recorded no sample of the series.
         private: The private part.
-        gaps: Those of the private part. The file lists the public samples by themselves.
-        withheld: Those of them that are periods of other readers.
+        gaps: The gaps of the private part. The file lists the public samples by themselves.
+        withheld: The gaps that are periods of other readers.
         other_days: How many days of other readers have their record in the file.
     """
 
@@ -81,7 +81,7 @@ class Readings:
 
     @property
     def is_only_withheld(self) -> bool:
-        """Whether every gap only says that some time has other readers."""
+        """Whether every gap only says that its period has other readers."""
         return all(gap.kind is GapKind.PRIVATE for gap in self.gaps)
 
     @property

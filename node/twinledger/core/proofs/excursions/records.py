@@ -61,7 +61,7 @@ class Records:
 
     Attributes:
         states: Heights ascending.
-        events: Those of the twin, in the ledger's order.
+        events: The events of the twin, in the ledger's order.
         operations: The disclosed ones.
         others: The other subjects that the receipts name, ascending.
     """

@@ -47,8 +47,8 @@ class Figures(NamedTuple):
     """The episodes of one set of readings.
 
     Attributes:
-        excursions: Those that reach the clause's duration, or may beyond what the file shows.
-        shorter: The others.
+        excursions: The episodes that reach the clause's duration, or may do so outside the file.
+        shorter: The other episodes.
         shares: The excursions' parts in the legs, in order.
         peak: The worst of their values.
     """
@@ -82,7 +82,7 @@ class Figures(NamedTuple):
 
     @property
     def by_custodian(self) -> dict[str, int]:
-        """The same for each custodian, in the order of their first shares."""
+        """The length of the excursions for each custodian, in the order of their first shares."""
         return by_custodian(self.shares)
 
     def to_json(self) -> dict[str, Any]:
@@ -125,7 +125,7 @@ class Excursion:
         judge: None if the figures are the sender's word.
         entries: The hand-overs and reports of the period, with one on each side if there are any.
         current: The figures after all corrections.
-        recorded: Those before them; None unless the excursions differ.
+        recorded: The figures before the corrections; None unless the excursions differ.
     """
 
     claim: ExcursionClaim

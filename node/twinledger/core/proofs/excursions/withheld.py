@@ -72,7 +72,7 @@ def own_gaps(withheld: Sequence[SeriesBinding], period: Period) -> tuple[Gap, ..
 def withheld_gaps(
     withheld: Sequence[SeriesBinding], period: Period, days: dict[bytes, bytes | None]
 ) -> Iterator[Gap]:
-    """Yields the times in which they may have samples, given some records of days.
+    """Yields the times in which `withheld` bindings may have samples, by the records of `days`.
 
     An overhang stays apart, because an episode must be cut where each period begins.
     """

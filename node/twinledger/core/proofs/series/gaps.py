@@ -96,19 +96,19 @@ def refuse_figures(gaps: Iterable[Gap], subject: str) -> None:
 
 
 def refuse_missing(gaps: Iterable[Gap], subject: str) -> None:
-    """Does the same for a list, which is whole if it has all that the reader can ever get."""
+    """Raises ANSWER_INCOMPLETE if a list lacks samples that the reader could still get."""
     refuse_figures((gap for gap in gaps if gap.kind is GapKind.MISSING), subject)
 
 
 def omission_gap(omission: Omission, day: int, hours: int) -> Gap:
-    """Returns the gap of an omission that concerns some of these hours of a day."""
+    """Returns the gap of an omission that concerns part or all of these `hours` of a day."""
     gap = Gap.of_hours(GapKind.MISSING, day, omission.hours & hours, omission.author)
     is_missing = omission.code == Code.CONTENT_UNAVAILABLE.value
     return gap if is_missing else replace(gap, kind=GapKind.REFUSED, code=omission.code)
 
 
 def merged(gaps: Iterable[Gap]) -> tuple[Gap, ...]:
-    """Returns gaps in the order of time. Those that touch, and are otherwise equal, become one."""
+    """Returns gaps in the order of time. Gaps that touch, and are otherwise equal, become one."""
     result: list[Gap] = []
     for gap in sorted(gaps, key=lambda gap: (_cause(gap), gap.from_us)):
         if result and _cause(last := result[-1]) == _cause(gap) and gap.from_us <= last.to_us:

@@ -43,7 +43,7 @@ class SealWord:
         binding: The position of the binding in the series' record.
         number: Its number in its collection and day.
         vouchers: The members that vouch for it and still hold the binding, ascending.
-        disputers: Those who dispute a seal of the day, unless their member vouches for this one.
+        disputers: The identities that dispute a seal of the day, unless their member vouches here.
     """
 
     day: int
@@ -69,7 +69,7 @@ class ProvenSeries:
         corrections: The corrections of private samples that had an effect. Their version is 0.
         authors: Who sent the samples and corrections that are not sealed, ascending. That their
             values fit the twin's model is the word of the proof's maker.
-        unproven_rights: Those of them whose right to send these is the maker's word too.
+        unproven_rights: The `authors` whose right to send these is the maker's word too.
         seals: The seals on which it rests.
         gaps: All that it lacks.
         public: How many of the counted samples were recorded in public.

@@ -1,4 +1,4 @@
-"""The bindings, days and keys that a period has. Builder and checker both go by them."""
+"""Computes the bindings, days and keys that a period covers, for both builder and checker."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class Span(NamedTuple):
         return (1 << end) - (1 << first) if first < end else 0
 
     def keys(self, day: int, hours: int = ALL_HOURS) -> list[int]:
-        """Returns the keys of its hours of a day, or of some of them."""
+        """Returns the keys of its hours of a day, limited to the bit mask `hours`."""
         hours &= self.hours(day)
         return [self.slot | hour for hour in range(hours.bit_length()) if hours >> hour & 1]
 

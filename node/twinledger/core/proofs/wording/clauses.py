@@ -1,4 +1,4 @@
-"""A rule's `when` in one line, and lengths of time in minutes. Every verifier has these words."""
+"""Writes a rule's `when` in one line, and durations in minutes, the same way in every verifier."""
 
 from __future__ import annotations
 

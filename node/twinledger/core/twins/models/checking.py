@@ -207,7 +207,7 @@ class RelationshipRule(NamedTuple):
             raise self.model.violation(self.name, rule)
 
     def check_count(self, count: int) -> None:
-        """Raises MODEL_VIOLATION if a twin may not have so many targets under this name."""
+        """Raises MODEL_VIOLATION if a twin may not have `count` targets under this name."""
         if self.max_multiplicity is not None and count > self.max_multiplicity:
             rule = f"would have too many targets; its maxMultiplicity is {self.max_multiplicity}"
             raise self.model.violation(self.name, rule)

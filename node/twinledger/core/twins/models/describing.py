@@ -56,7 +56,7 @@ class Part(NamedTuple):
         return unit and _word(unit)
 
     def quantity_at(self, keys: Sequence[str | int]) -> model_pb2.Quantity:
-        """Returns the schema and unit at some keys and indexes in its values; empty if none."""
+        """Returns the schema and unit at the path `keys` inside its values; empty if none."""
         quantity = self._quantity
         if self.kind == "relationship" and keys:  # the first key names one of its properties
             named = (
@@ -168,7 +168,7 @@ def plain_label(texts: Sequence[model_pb2.LocalText]) -> str:
 
 
 def preferred_text(texts: Sequence[model_pb2.LocalText]) -> str:
-    """Returns the English one of some texts, or else the first, as its author wrote it."""
+    """Returns the English one of `texts`, or else the first, as its author wrote it."""
     english = (text for text in texts if text.language.partition("-")[0] == "en")
     return next(english, texts[0]).text
 

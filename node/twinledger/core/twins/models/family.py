@@ -68,7 +68,7 @@ class Families:
         return frozenset(members)
 
     def of_all(self, models: Iterable[str]) -> frozenset[str]:
-        """Returns the families of some ids, together with the free labels among them."""
+        """Returns the families of the ids in `models`, together with the free labels among them."""
         members = set[str]()
         for model in models:
             members |= self.of(model) if model.startswith(CHECKED_PREFIX) else {model}

@@ -71,7 +71,7 @@ class ModelNames:
             self._namesakes[_last_part(model_id)].append(model_id)
 
     def with_labels(self, used: Collection[str]) -> Self:
-        """Returns a copy for a company that uses some short names as labels, and may mean those."""
+        """Returns a copy for a company whose free labels, `used`, may be meant by short names."""
         names = copy(self)
         names._used_labels = used  # noqa: SLF001 - its own class
         return names

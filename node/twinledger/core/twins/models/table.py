@@ -31,7 +31,7 @@ _UNSAFE: Final = re.compile(r"[^!#$&-~]+")
 
 
 def table_of(lines: Iterable[str]) -> Table:
-    """Returns the table of some lines."""
+    """Returns the table that consists of `lines`."""
     return Table("\n".join(["", *sorted(lines), ""]))
 
 
@@ -79,7 +79,7 @@ def tag_of(model_id: str) -> str:
 
 
 def lineage_key(model_id: str) -> str:
-    """Returns the key that says that a model is or extends some version of this one."""
+    """Returns the key that says that a model is or extends any version of this one."""
     return "<" + model_id.partition(";")[0]
 
 

@@ -141,12 +141,12 @@ def rules_work(path: str, authors: int) -> int:
 
 
 def has_keeper(context: Context, member: MemberName) -> bool:
-    """Returns whether some author is an admin or operator of a member."""
+    """Returns whether any author is an admin or operator of a member."""
     return any(author.role in KEEPERS and author.member == member for author in context.authors)
 
 
 def require_keeper(context: Context, member: MemberName, action: str) -> None:
-    """Checks that some author may create a member's twins or accept twins for it.
+    """Checks that at least one author may create a member's twins or accept twins for it.
 
     Raises:
         LedgerError: ACCESS_DENIED, which names the `action`.

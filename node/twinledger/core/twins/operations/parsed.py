@@ -37,7 +37,7 @@ class ParsedOperation:
 
 
 def work_of_operations(operations: Sequence[ParsedOperation], authors: int) -> int:
-    """Returns the most that a transaction of these operations and so many authors costs."""
+    """Returns the most that a transaction of these operations and number of `authors` costs."""
     work = _TRANSACTION_WORK + _AUTHOR_WORK * authors * (1 + len(operations))
     for operation in operations:
         kind = operation.kind

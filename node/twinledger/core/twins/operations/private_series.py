@@ -209,7 +209,7 @@ class _Edit:
             changing.add_collection(self.state, collection)
 
     def finish(self, changed: Iterable[str], *, erases: bool) -> None:
-        """Notes a change in some collections, and stores the twin's record."""
+        """Notes a change in the `changed` collections, and stores the twin's record."""
         if not self.context.rebuilding:
             change = Change(self.context.height, self.private.number, erases)
             changing.note_in_collections(self.state, changed, change)

@@ -113,8 +113,8 @@ class Seal:
         sealer: Who made it.
         height: Its block.
         time_us: That block's time.
-        confirmed: Those who computed the same, one for each member.
-        disputed: Those who computed something else, one for each member.
+        confirmed: The identities that computed the same seal, one for each member.
+        disputed: The identities that computed a different seal, one for each member.
     """
 
     number: int

@@ -104,7 +104,7 @@ def legs_of(
 def unshared(
     binding: SeriesBinding, lost: frozenset[str]
 ) -> tuple[tuple[str, ...], frozenset[str]]:
-    """Returns a binding's `named` readers without some, and the present ones that it loses."""
+    """Returns a binding's `named` readers without `lost`, and the present readers that it loses."""
     named = tuple([reader for reader in binding.named if reader not in lost])
     before, after = (
         resolved(readers, binding.owner, binding.custodian) for readers in (binding.named, named)

@@ -8,7 +8,7 @@ from twinledger.core.twins.private.bindings import SeriesBinding
 
 @frozen
 class Retention:
-    """The retention of a series' samples from some time on, until the next one begins.
+    """The retention of a series' samples in one period, which lasts until the next begins.
 
     Attributes:
         from_us: That time, by the samples' own.

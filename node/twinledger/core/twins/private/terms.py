@@ -1,4 +1,4 @@
-"""The former model, access rules and custody of twins with private series.
+"""Records of the former model, access rules and custody of twins with private series.
 
 Readers judge a segment by the terms before its block. A node that joined by a snapshot has no
 earlier state, so the present one keeps them, as a list that is linked by heights.

@@ -303,7 +303,7 @@ def require_parties(state: StateView, terms: Terms | None, context: Context, act
 def require_signed(
     state: StateView, terms: Terms | None, authors: Iterable[IdentityRecord], action: str
 ) -> None:
-    """Does the same for the authors of an earlier operation."""
+    """Raises PARTY_MISSING unless `authors` has an admin or a delegate of each remaining party."""
     signed = {author.member for author in authors if author.role in VOTERS}
     parties = () if terms is None else terms.parties
     if missing := [member for member in _members(state, parties) if member not in signed]:

@@ -150,13 +150,13 @@ class Edition2Clauses:
         duration_us: How long the condition of a `when` must be true.
         silent: The properties and series that must not be written during that time.
         in_total: Whether mirrors add up all stretches in which it is true. Execution ignores it.
-        protects: Those of `PROTECTABLE` that only its parties together may change, ascending.
+        protects: The words of `PROTECTABLE` for what only all its parties may change, ascending.
         writes_without_grant: Whether it sets its properties whatever the twin's policy says.
         condition_paths: The twin's own paths that the requirement or condition reads, ascending.
         series_paths: The paths of series that any expression reads, ascending.
         series_segments: The number of their segments.
         active_paths: `condition_paths` as a set.
-        relationships: Those through which the requirement or condition reads, ascending.
+        relationships: The names through which the requirement or condition reads, ascending.
         reads_before: Whether the requirement or condition reads a previous value.
         is_restless: Whether the condition of a `when` can become true without a write to its twin.
         is_timed: Whether it is a `when` that can become due, and so remembers if it is true.

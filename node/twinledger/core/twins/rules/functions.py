@@ -59,7 +59,7 @@ class Function:
     variadic: bool = False
 
     def takes(self, count: int) -> bool:
-        """Returns whether it can be called with so many arguments."""
+        """Returns whether it can be called with `count` arguments."""
         if self.name == "map":
             return count % 2 == 0
         fewest = len(self.signatures[0].parameters)

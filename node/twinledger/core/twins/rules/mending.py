@@ -1,4 +1,4 @@
-"""Excuses corrections that a `require` refuses only because it lacks their true neighbours.
+"""Lets a correction pass a `require` rule that only fails for lack of the neighbouring samples.
 
 Protocol 2 compares a corrected value with itself or with the mistaken one, so a counter that is too
 high stays so. Protocol 3 takes the neighbours from the outlines of recounts. It is asked only after
@@ -103,7 +103,7 @@ class Mend:
     """One transaction's corrections of one series.
 
     Attributes:
-        of_latest: Those that reach the series' latest sample.
+        of_latest: The corrections that reach the series' latest sample.
     """
 
     def __init__(

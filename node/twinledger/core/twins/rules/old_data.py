@@ -1,4 +1,4 @@
-"""Old data is not news: what a rule leaves out under protocol 3.
+"""Decides which actions a rule leaves out when old data makes it fire, from protocol 3 on.
 
 Alarms, new twins and reported properties describe the past, so history causes them as it would
 have at the time. Commands and desired values act on a machine now.

@@ -171,7 +171,7 @@ def timely_operations(
 def timely_values(
     action: Action, values: tuple[bytes, ...], age: old_data.Age
 ) -> tuple[bytes, ...] | None:
-    """Does the same to the result of `plan_values`. Returns None if nothing is left to do."""
+    """Returns what a firing of an age keeps of `plan_values`; None if nothing is left to do."""
     if not old_data.acts(age, action):
         return None
     if action.kind is ActionKind.SEND:

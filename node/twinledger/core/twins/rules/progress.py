@@ -67,7 +67,7 @@ class Watch:
         run: The present run of a timed rule. Other rules find it out from the earlier state.
         late: The run among samples that arrived after later ones.
         fired_us: The time of the last firing, if the rule has a dead time.
-        late_fired_us: The same for the firings that late samples caused.
+        late_fired_us: The time of the last firing that a late sample caused, under a dead time.
         debt: What its firings have left out for their age, and still owe.
     """
 

@@ -120,7 +120,7 @@ def has_contracts(state: CountedState) -> bool:
 
 
 def require_granted(state: StateView, versions: Iterable[str], grants_writes: bool) -> None:
-    """Raises unless whoever takes on some versions says rightly if any writes without a grant.
+    """Raises unless `grants_writes` is true exactly if one of `versions` writes without a grant.
 
     Raises:
         LedgerError: WRITES_NOT_GRANTED or INVALID_RULE.
@@ -159,7 +159,7 @@ class Protection:
     def __init__(
         self, state: StateView, twin: TwinRecord, budget: WorkBudget | None = None, paths: int = 1
     ) -> None:
-        """Counts the work of finding them, and of asking them about so many paths."""
+        """Charges the work of finding the contracts, and of asking them about `paths` paths."""
         self._state, self._twin_id = state, twin.twin_id
         followed = binding.load_followed(state, twin.twin_id)
         accepted = binding.accepted_versions(state, twin, budget)
@@ -178,7 +178,7 @@ class Protection:
         self.contracts = [*filter(None, (contract_in(name, raw) for name, raw in stored.items()))]
 
     def granted(self, author: str, access: Access, paths: Sequence[str]) -> frozenset[str]:
-        """Returns those of some properties that an author writes without a grant."""
+        """Returns the properties among `paths` that an author writes without a grant."""
         own = [contract for contract in self.contracts if contract.version == author]
         return frozenset(
             [path for contract in own for path in paths if is_granted(contract, access, path)]

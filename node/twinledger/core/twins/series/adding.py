@@ -33,7 +33,7 @@ _DOUBLE: Final[Any] = float
 _PACK_NUMBER: Final = struct.Struct(">qBd").pack
 """Packs a time and a canonical double."""
 _SAMPLES_AT_ONCE: Final = 128
-"""After so many, other threads may run."""
+"""After this number of samples, other threads may run."""
 
 
 def read_fields(raw: bytes) -> list[Any]:

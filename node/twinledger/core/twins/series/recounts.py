@@ -154,7 +154,7 @@ def _with_samples(totals: PeriodRecord, times_us: list[int], values: list[Any]) 
 
 
 def _encode_outline(samples: list[tuple[int, Any]], changes: Sequence[SampleChange]) -> bytes:
-    """Returns the outline of some samples, which keep the order of recording within one time."""
+    """Returns the outline of `samples`, which keep the order of recording within one time."""
     samples = sorted(samples, key=lambda sample: sample[0])
     times_us = [time_us for time_us, _ in samples]
     count = len(samples)

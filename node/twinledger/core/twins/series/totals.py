@@ -65,7 +65,7 @@ def periods_at(time_us: int) -> tuple[Period, Period, Period]:
 
 @lru_cache(maxsize=256)  # most samples are of the same few hours
 def periods_of_hour(hours: int) -> tuple[Period, Period, Period]:
-    """Returns what `periods_at` does, so many hours after 1970 began."""
+    """Returns the result of `periods_at` for the time `hours` hours after 1970 began."""
     days, hour = divmod(hours, 24)
     day = date.fromordinal(_FIRST_DAY + days)
     day_us = days * DAY_US

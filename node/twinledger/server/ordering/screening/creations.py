@@ -17,7 +17,7 @@ from twinledger.server.ordering.pool import Pool
 from twinledger.v1.operation_pb2 import AnswerCommand, CreateTwin, Relate, Unrelate
 
 type Awaited = dict[TransactionId, set[TwinId]]
-"""For some transactions, their twins that an earlier transaction is about to create."""
+"""For each waiting transaction, its twins that an earlier transaction is about to create."""
 
 _SWEPT_MIN: Final = 1024
 

@@ -22,7 +22,7 @@ from twinledger.v1 import segment_service_pb2 as pb
 from twinledger.v1.private_series_pb2 import CommitSegment
 
 SLOTS_A_CALL: Final = 2_000
-"""An answer ends after the twin with which it has examined so many twins and bindings."""
+"""An answer ends after the twin with which it has examined this many twins and bindings."""
 _FEW_TWINS: Final = 16
 
 
@@ -41,7 +41,7 @@ def judged(
     entry: SegmentEntry,
     slots: Iterable[int],
 ) -> Judged:
-    """Reads some readable slots from a segment of a collection and day."""
+    """Reads the readable `slots` from a segment of a collection and day."""
     hours = [hour for hour in range(HOURS) if entry.hours >> hour & 1]
     keys = [slot | hour for slot in sorted(slots) for hour in hours]
     file = files.open(*address, entry)

@@ -36,7 +36,7 @@ _EXCERPT_BYTES_MAX: Final = 8 << 20
 
 
 class RuledOut:
-    """For some slots and a day, bit n is set if segment n is ruled out. Bit 0 is the seal."""
+    """For a set of slots and a day, bit n is set if segment n is ruled out. Bit 0 is the seal."""
 
     def __init__(self) -> None:
         self._lock = Lock()

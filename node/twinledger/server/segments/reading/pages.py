@@ -32,7 +32,7 @@ from twinledger.v1 import ledger_service_pb2 as pb
 
 PAGE_COST: Final = 400_000
 FILE_COST: Final = 1_000
-"""Opening a file and proving one of its leaves takes as long as reading so many samples."""
+"""Opening a file and proving one of its leaves takes as long as reading this many samples."""
 _PIECE_SECONDS: Final = 3.0
 """On a busy machine a piece ends early, or its caller would give up and ask for the same again."""
 _HOUR_BYTES_MAX: Final = 60 << 20

@@ -1,4 +1,4 @@
-"""This node's files, as one caller may read them in one call.
+"""Gives one call access to this node's segment files, as far as the caller may read them.
 
 The newest state decides, whatever height is asked for. So nothing is served that was erased,
 unshared or has expired, although a file may still hold it.
@@ -35,7 +35,7 @@ class ReadableFiles:
 
     Attributes:
         lacking: The collections and days of which something was needed, and is not here.
-        sealed_later: Those whose seal is newer than the state that was asked for.
+        sealed_later: The collections and days whose seal is newer than the requested state.
     """
 
     held: HeldSegments
@@ -64,7 +64,7 @@ class ReadableFiles:
     def entries(
         self, collection: str, day: int, after: int, last: int = INT_MAX
     ) -> Sequence[SegmentEntry]:
-        """Returns a day's segments after some; none unless this node knows them all."""
+        """Returns a day's segments above `after` up to `last`; none unless all are known here."""
         with suppress_codes(*_NOT_HERE):
             return self.held.entries(self.visibility.state, collection, day, after, last)
         self.lacking.add((collection, day))
@@ -83,7 +83,7 @@ class ReadableFiles:
             size = 4 * size
 
     def seal(self, collection: str, day: int, record: Day) -> Seal | None:
-        """Returns the seal that this node answers from, if a record of some height has it."""
+        """Returns the seal that this node answers from, if the day's `record` lists it."""
         used = None
         with suppress_codes(*_NOT_HERE):
             used = self.held.seal(self.visibility.state, collection, day)

@@ -172,7 +172,7 @@ def make_folder(folder: Path) -> None:
 
 
 def names_in(*folders: Path) -> list[str]:
-    """Returns the sorted names, without endings, in any of some folders, which need not exist."""
+    """Returns the sorted names, without endings, in any of `folders`, which need not exist."""
     return sorted({name.partition(".")[0] for folder in folders for name in _entries(folder)})
 
 

@@ -119,7 +119,7 @@ class Copy:
         return sha256(self.key).digest()[:8]
 
     def read(self, start: int, length: int, *, salvage: bool = False) -> bytes:
-        """Returns some bytes. With `salvage`, those of a damaged block are zeros.
+        """Returns a range of bytes. With `salvage`, the bytes of a damaged block are zeros.
 
         Raises:
             LedgerError: CONTENT_DAMAGED, also if it was replaced; CONTENT_UNAVAILABLE.

@@ -251,7 +251,7 @@ class ContentStore:
         return self._quotas.usage()
 
     def _count(self) -> None:
-        """Counts all items, once. Those of the other groups can be used and destroyed meanwhile."""
+        """Counts all items, once. It locks one group at a time, so the others stay in use."""
         if self._counted:
             return
         if not self._counting.acquire(timeout=_COUNTING_S):

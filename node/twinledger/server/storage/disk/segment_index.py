@@ -81,7 +81,7 @@ def _all_escaped(keys: list[bytes]) -> list[bytes]:
 
 
 def entries_of(lines: bytes) -> Iterator[Entry]:
-    """Yields the entries of some lines."""
+    """Yields the entries that `lines` encode."""
     for line in lines.split(b"\n")[1:]:
         yield _entry(line[: -_ADDRESS_DIGITS - 1], line[-_ADDRESS_DIGITS:])
 
@@ -105,11 +105,11 @@ class GrowingIndex:
         self._offsets.append(end_offset)
 
     def offset(self, blocks: int) -> int:
-        """Returns the offset in the segment after so many blocks."""
+        """Returns the offset in the segment after its first `blocks` blocks."""
         return self._offsets[blocks]
 
     def search(self, query: Query, blocks: range) -> Iterator[Entry]:
-        """Yields the entries for a query among some blocks."""
+        """Yields the entries for a query among `blocks`."""
         lines = self.lines
         needle = b"\n" + query.prefix
         seen = set[bytes]()
@@ -135,7 +135,7 @@ class SealedIndex:
     """The index file of a full segment. Any thread may search."""
 
     def __init__(self, content: mmap.mmap, blocks: int) -> None:
-        """`content` is the file of a segment with so many blocks."""
+        """`content` is the file of a segment with `blocks` blocks."""
         self._content = content
         self._first = _NUMBER.size * (1 + blocks)
 
@@ -146,11 +146,11 @@ class SealedIndex:
         return content[: _NUMBER.size] == _NUMBER.pack(crc32(content[_NUMBER.size :]))
 
     def offset(self, blocks: int) -> int:
-        """Returns the offset in the segment after so many blocks."""
+        """Returns the offset in the segment after its first `blocks` blocks."""
         return _NUMBER.unpack_from(self._content, _NUMBER.size * blocks)[0] if blocks else 0
 
     def search(self, query: Query, blocks: range) -> Iterator[Entry]:
-        """Yields the entries for a query among some blocks."""
+        """Yields the entries for a query among `blocks`."""
         content = self._content
         needle = b"\n" + query.prefix
         earliest = b"%08x" % self.offset(blocks.start)

@@ -1,4 +1,4 @@
-"""Syncs what LevelDB does not: a write-ahead log that it has left, and the name of the next one.
+"""Syncs what LevelDB does not: its previous write-ahead log, and the new log's directory entry.
 
 When its write buffer is full, LevelDB closes its `*.log` without a sync and starts another, and a
 synced write covers only the current one (db_impl.cc, MakeRoomForWrite). Until the buffer has become

@@ -1,4 +1,4 @@
-"""A manifest on its way between machines. It grows with its snapshot, beyond any message."""
+"""Splits a snapshot's manifest for sending, and joins it again: it may exceed any one message."""
 
 import os
 import shutil
