@@ -208,8 +208,11 @@ def files_in(
 def _members(path: Path, name: str) -> Iterator[_Members]:
     members = _zip_members if _start_of(path, name).startswith(ZIP_STARTS) else _tar_members
     # tarfile follows a chain of headers by recursion, and trusts the numbers of sparse files.
-    with _damage_reported(name, RecursionError, ValueError), closing(members(path, name)) as each:
-        yield each
+    with (
+        _damage_reported(name, RecursionError, ValueError),
+        closing(members(path, name)) as member_files,
+    ):
+        yield member_files
 
 
 def _zip_members(path: Path, name: str) -> _Members:

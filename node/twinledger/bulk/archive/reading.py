@@ -208,8 +208,11 @@ class _Archive:
             shutil.copyfileobj(source, target)
         if copy.stat().st_size != _field(entry, "size", int):
             raise LedgerError(Code.FILE_UNREADABLE, f"{member} is truncated or was edited")
-        labels = _field(entry, "media_type", str, ""), _field(entry, "name", str, "")
-        return PrivateEntry(position, twin, path, readers, None, copy, *labels, self._copies)
+        media_type = _field(entry, "media_type", str, "")
+        name = _field(entry, "name", str, "")
+        return PrivateEntry(
+            position, twin, path, readers, None, copy, media_type, name, self._copies
+        )
 
     def earlier_models(self) -> Iterator[Record]:
         """Yields the models of samples from their own file, or else from the history."""

@@ -67,9 +67,10 @@ async def _write_file(
     session: Session, opener: Opener, stored: PrivatePath, content: OpenedContent, writer: Writer
 ) -> None:
     twin_id = content.reference.twin_id
-    labels = (content.media_type, content.name)
     download = Download(session, opener.holders, content.reference, stored.holders, None)
-    with writer.private_file(twin_id, stored.path, stored.readers, *labels) as file:
+    with writer.private_file(
+        twin_id, stored.path, stored.readers, content.media_type, content.name
+    ) as file:
         async with aclosing(download.chunks()) as chunks:
             async for chunk in chunks:
                 file.write(chunk)

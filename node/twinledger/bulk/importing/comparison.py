@@ -310,7 +310,7 @@ class Comparison:
     def account(self, item: Item, fate: Fate, repeats: Sequence[Position]) -> None:
         """Counts a twin or a relationship, and the further rows that have it."""
         is_refused = fate is Fate.REFUSED
-        self.accounts.add(item, fate, 1 + len(repeats) * is_refused)
+        self.accounts.add(item, fate, 1 + len(repeats) if is_refused else 1)
         for position in repeats:
             if is_refused:
                 refusal = Refusal(position, f"repeats of refused {item}")

@@ -232,8 +232,14 @@ class Delivery(Courier):
     async def _send_kept(self, packer: SamplePacker, days: int | None) -> None:
         staging = packer.staging
         is_strict = not self._skips_rejections
-        terms = self._writer, staging.privacy._replace(keep_days=days), self._timeout_seconds
-        courier = PrivateCourier(*terms, seen_height=staging.seen_height, is_strict=is_strict)
+        privacy = staging.privacy._replace(keep_days=days)
+        courier = PrivateCourier(
+            self._writer,
+            privacy,
+            self._timeout_seconds,
+            seen_height=staging.seen_height,
+            is_strict=is_strict,
+        )
         for runs in packer.private_flushes(days):
             for run in runs:
                 if cause := self._causes.get(run.twin_id):  # it may be another's twin
@@ -253,8 +259,11 @@ class Delivery(Courier):
         clock = self._writer.session.time
         end_us = clock.now_us + next(lifetimes) * 1e6
         brief = (min(lifetime, (end_us - clock.now_us) / 1e6) for lifetime in _LIFETIMES_SECONDS)
-        terms = self._timeout_seconds, (lifetime for lifetime in brief if lifetime > 0)
-        self._note_receipt(await commit(self._writer, plan, self._journal, self._submit, *terms))
+        remaining = (lifetime for lifetime in brief if lifetime > 0)
+        receipt = await commit(
+            self._writer, plan, self._journal, self._submit, self._timeout_seconds, remaining
+        )
+        self._note_receipt(receipt)
         self._recorded["samples"] += (count := sum(len(run.samples) for run in runs))
         self._note(count)
 
@@ -297,8 +306,14 @@ class Delivery(Courier):
     async def _send(
         self, load: Load, plan: WritePlan, _doubt: Rejected | None
     ) -> TransactionReceipt:
-        terms = self._timeout_seconds, _LIFETIMES_SECONDS
-        receipt = await commit(self._writer, plan, self._journal, self._submit, *terms)
+        receipt = await commit(
+            self._writer,
+            plan,
+            self._journal,
+            self._submit,
+            self._timeout_seconds,
+            _LIFETIMES_SECONDS,
+        )
         self._note_receipt(receipt)
         for write in load:
             self._recorded["samples" if isinstance(write, Batch) else write.source.kind] += _count(

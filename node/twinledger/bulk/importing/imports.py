@@ -132,8 +132,9 @@ class Imports:
         # It takes long to load, and most programs never use it.
         from twinledger.bulk.importing.importer import Importer  # noqa: PLC0415
 
-        parts = self._session, self._writer, self._reads, self._history
-        return Importer(*parts, progress, seconds, entries_max)
+        return Importer(
+            self._session, self._writer, self._reads, self._history, progress, seconds, entries_max
+        )
 
     async def run(
         self,

@@ -298,8 +298,9 @@ class Planner:
     async def _conclude(self, designs: Revisions, comparison: Comparison) -> None:
         designs.conclude(comparison)
         for revision in designs.revisions:
-            terms = self._request.choices.attach_for, self._seconds
-            if file := await plan_attachment(self._client, comparison, revision, *terms):
+            if file := await plan_attachment(
+                self._client, comparison, revision, self._request.choices.attach_for, self._seconds
+            ):
                 self._files.append(file)
 
     async def _find_private(
@@ -355,11 +356,11 @@ class Planner:
             if (known := registered[model.id].model) == model:
                 comparison.present["models"] += 1
                 continue
-            problem = Position(model.id), _OTHER_MODEL, f"yours {difference(known, model)}"
+            detail = f"yours {difference(known, model)}"
             if comparison.on_conflict is OnConflict.WRITE:
-                comparison.refuse(*problem)
+                comparison.refuse(Position(model.id), _OTHER_MODEL, detail)
             else:
-                comparison.conflict(*problem)
+                comparison.conflict(Position(model.id), _OTHER_MODEL, detail)
         if comparison.present["models"] < len(registered):
             await comparison.library.load((), self._seconds)
             for model in new:  # it raises for one that does not fit the ledger's version

@@ -47,9 +47,11 @@ class Route:
     def assign(self, series: str, hour: Hour, stages: list[int]) -> None:
         """Sets the stages of all samples of an hour."""
         if len(distinct := set(stages)) > 1 or PRESENT not in distinct:
-            each = zip(zip(hour.files, hour.lines, strict=True), stages, strict=True)
+            row_stages = zip(zip(hour.files, hour.lines, strict=True), stages, strict=True)
             hours = self._hours.setdefault(series, {})
-            hours[hour.times_us[0] // HOUR_US] = dict(each) if len(distinct) > 1 else stages[0]
+            hours[hour.times_us[0] // HOUR_US] = (
+                dict(row_stages) if len(distinct) > 1 else stages[0]
+            )
 
     def has(self, series: str) -> bool:
         """Returns whether a series has samples of an earlier model."""

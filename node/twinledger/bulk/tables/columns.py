@@ -53,12 +53,8 @@ class Columns:
 
     def name(self, index: int) -> str:
         """Returns the name for a column's values."""
-        is_numbered = self._mapping.header_row == 0
-        return (
-            self._names.get(index)
-            or self._table.header[index]
-            or f"column {index + 1}" * is_numbered
-        )
+        fallback = f"column {index + 1}" if self._mapping.header_row == 0 else ""
+        return self._names.get(index) or self._table.header[index] or fallback
 
     def take(self, wanted: str, option: str) -> int:
         """Returns the column that an option names."""

@@ -292,8 +292,10 @@ class _PropertyColumns:
             given = self._given_units.get(index)
             above = self._table.unit(index) or self._stated_units.get(index, "")
             own = given or self.reader.unit(index, above)
-            possible = self._possible_units, self._table.group_units.get(index, "")
-            if unit := given or or_possible(beyond_name(name, own), *possible, own=own):
+            group_unit = self._table.group_units.get(index, "")
+            if unit := given or or_possible(
+                beyond_name(name, own), self._possible_units, group_unit, own=own
+            ):
                 self.units[name] = unit_under(self._table.header[index], unit)
         for row in range(len(block.lines)):
             yield {index: values[row] for index, values in columns.items()}
@@ -357,9 +359,10 @@ def relationship_records(table: Table, mapping: TableMapping) -> Iterator[Record
             yield table.refusal((line, cells), values[faults[0]].cause, quoted(faults[0]))
         else:
             position = Position(table.name, line)
-            rest = (bool(values), described.units, spelled)
             yield from (
-                RelationshipEntry(position, start, name, target, values, *rest)
+                RelationshipEntry(
+                    position, start, name, target, values, bool(values), described.units, spelled
+                )
                 for target in targets
             )
 

@@ -60,7 +60,7 @@ class SensorRenames:
                 self._is_used[pattern] = True
                 is_by_file = mapping.combine == "apart" and "" not in dict(run.sensor)
                 if (rules or is_by_file) and run.times_us:
-                    owner = pattern or path * is_by_file
+                    owner = pattern or (path if is_by_file else "")
                     spans = self._spans.setdefault((run.twin, run.series), {})
                     times_us = [*run.times_us, *spans.get(owner, ())[:2]]
                     spans[owner] = _Span(min(times_us), max(times_us), owner)

@@ -361,7 +361,8 @@ class ValueReader:
             survey.counts[kind_of(text if isinstance(cell, str) else cell)] += count
             if isinstance(cell, str) and (numeral := numeral_of(text)):
                 survey.with_unit += count if numeral.unit else 0
-                survey.loose += count * is_loose_number(text)
+                if is_loose_number(text):
+                    survey.loose += count
                 self._rules.add_numeral(survey, numeral, (line_of[cell], cell))
             elif len(survey.phrases) < PHRASES_MIN and " " in text and not re.search(r"\d", text):
                 survey.phrases.add(text)

@@ -241,11 +241,13 @@ def _twin_lines(twin: ExportedTwin) -> Iterator[str]:
     desired = sorted(twin.desired.items())
     first = min(count // 2, len(reported))
     second = count // 2 - first
-    for own_reported, other in (
+    for own_reported, own_desired in (
         (reported[:first], desired[:second]),
         (reported[first:], desired[second:]),
     ):
-        yield from _twin_lines(replace(twin, reported=dict(own_reported), desired=dict(other)))
+        yield from _twin_lines(
+            replace(twin, reported=dict(own_reported), desired=dict(own_desired))
+        )
 
 
 def _json_values(values: Mapping[str, CanonicalValue]) -> dict[str, Any]:

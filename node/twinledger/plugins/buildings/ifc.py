@@ -223,7 +223,7 @@ class _Model:
         if ("materials",) in (own := self._defined(instance)):
             values.pop(("layers",), None)
         values |= own | self._sets.attributes(instance)
-        leaves = [(keys + end, value) for keys, leaves in values.items() for end, value in leaves]
+        leaves = [(keys + end, value) for keys, below in values.items() for end, value in below]
         leaves += [(("class",), instance.is_a()), *self._geometry(instance).items()]
         properties = self._stored(global_id, leaves)
         if (name := instance.get_argument(2)) is not None:
@@ -308,7 +308,8 @@ class _Model:
                 is_left_out = others[0].is_a("IfcRelationship") and not any(
                     map(others[0].is_a, known)
                 )
-                self._losses[f"relationships of the class {kind}"] += len(others) * is_left_out
+                count = len(others) if is_left_out else 0
+                self._losses[f"relationships of the class {kind}"] += count
 
     def _triples(self, sources: Any, name: str, targets: Any) -> Iterator[tuple[str, str, str]]:
         source: Any

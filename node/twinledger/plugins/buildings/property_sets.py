@@ -118,9 +118,7 @@ class PropertySets:
         elif "Complex" in kind and depth < _NESTING_MAX:
             parts = at(3 if kind == "IfcComplexProperty" else 2) or ()
             inner = distinct(self._properties((), parts, depth + 1))
-            leaves = [
-                (keys + end, value) for keys, leaves in inner.items() for end, value in leaves
-            ]
+            leaves = [(keys + end, value) for keys, below in inner.items() for end, value in below]
         elif "Complex" not in kind and kind != "IfcPropertyReferenceValue":
             raise TypeError
         else:

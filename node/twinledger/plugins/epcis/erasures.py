@@ -145,7 +145,7 @@ class _Search:
     def _command(self, log: Twin, series: PrivateSeries) -> str:
         losers = self._all_losers(series)
         live = ({*binding.present_readers} for binding in series.bindings if not binding.erased)
-        if all(log.owner in named_holders(holders - losers) for holders in live):
+        if all(log.owner in named_holders(present - losers) for present in live):
             readers = sorted(losers)
             return Step.UNSHARE_CONTENT.inline(
                 twin=log.id, content_name=series.name, subject=readers
@@ -158,7 +158,9 @@ class _Search:
         if own := [self._command(*copy) for copy in self._copies if copy[0].owner == member]:
             detail = f"your member's EPCIS events have {subject} too, and would keep them"
             step = f"First run {' and '.join(own)}. That reaches all events of the series"
-            step += ", also those of other twins." + _KEEP_A_COPY * self._is_erasure
+            step += ", also those of other twins."
+            if self._is_erasure:
+                step += _KEEP_A_COPY
             raise LedgerError(Code.BAD_REQUEST, detail, next_step=step)
         texts = [
             f"the EPCIS events of {log.owner} have {subject} too, and keep them. Ask it to run"

@@ -59,7 +59,8 @@ async def write_fhir(export: DocumentExport) -> None:
     sources = dict[str, str]()
     output.has_private_samples, used = True, set[str]()
     with output.path.open("w", encoding="utf-8", newline="\n") as file:
-        file.write(_BUNDLE * is_bundle)
+        if is_bundle:
+            file.write(_BUNDLE)
         async with aclosing(_twins(export)) as twins:
             async for twin in twins:
                 dossier = Dossier(twin.id, twin)
@@ -71,7 +72,8 @@ async def write_fhir(export: DocumentExport) -> None:
                     start += url and f'"fullUrl":{json_text(url)},'
                     file.write(f'{start}"resource":{text}}}' if is_bundle else f"{text}\n")
                     count += 1
-        file.write(("\n]}\n" if count else "}\n") * is_bundle)
+        if is_bundle:
+            file.write("\n]}\n" if count else "}\n")
 
 
 async def _twins(export: DocumentExport) -> AsyncGenerator[Twin]:

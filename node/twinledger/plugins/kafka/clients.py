@@ -283,24 +283,24 @@ class Reader:
             self._taken += self._consumer.consume(_TAKEN_MAX, 0)
             if not self._taken:
                 return None
-        it = self._taken.popleft()
-        if (error := it.error()) is None:
+        event = self._taken.popleft()
+        if (error := event.error()) is None:
             return Message(
-                topic := it.topic(),
-                it.partition(),
-                it.offset(),
-                it.timestamp()[1],
-                it.key(),
-                it.value(),
-                _headers(it),
-                it.leader_epoch() or 0,
+                topic := event.topic(),
+                event.partition(),
+                event.offset(),
+                event.timestamp()[1],
+                event.key(),
+                event.value(),
+                _headers(event),
+                event.leader_epoch() or 0,
                 self._salts.get(topic, ""),
             )
         if error.name() == "_PARTITION_EOF":
-            return End(it.topic(), it.partition(), it.offset())
+            return End(event.topic(), event.partition(), event.offset())
         if error.name() in ("_AUTO_OFFSET_RESET", "_LOG_TRUNCATION"):
             raise Outdated(error.str())
-        raise _error_of(error, it.topic() or "")
+        raise _error_of(error, event.topic() or "")
 
     async def next(self) -> Message | End:
         """Waits for what `take` returns."""

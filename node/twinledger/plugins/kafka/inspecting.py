@@ -72,14 +72,21 @@ async def read_status(cluster: Cluster, ledger: Ledger) -> Status:
     for partition, log in logs.items():
         if error := stopped.get(partition):
             problems.report(str(partition), error)
-        if it := starts.get(partition) or positions.of.get(partition):
-            if it.gaps:
+        if position := starts.get(partition) or positions.of.get(partition):
+            if position.gaps:
                 problems.report(
-                    str(partition), LedgerError(Code.MESSAGES_LOST, it.last_gap), it.gaps
+                    str(partition),
+                    LedgerError(Code.MESSAGES_LOST, position.last_gap),
+                    position.gaps,
                 )
             if partition != letters.partition:
                 progress.append(
-                    Progress(str(partition), it.offset, max(log.stop - it.offset, 0), it.gaps)
+                    Progress(
+                        str(partition),
+                        position.offset,
+                        max(log.stop - position.offset, 0),
+                        position.gaps,
+                    )
                 )
     if not (start := starts.get(letters.partition)):
         return Status(progress, problems.open, 0, [])

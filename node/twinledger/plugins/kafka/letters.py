@@ -216,8 +216,16 @@ class Letters:
                     note = Note.model_validate_json(text or b"")
                 except ValidationError:  # no connector wrote it
                     continue
-                origin = note.topic, note.partition, note.offset, note.time_ms
-                yield record, Letter(note, Message(*origin, key, record.value, headers))
+                message = Message(
+                    note.topic,
+                    note.partition,
+                    note.offset,
+                    note.time_ms,
+                    key,
+                    record.value,
+                    headers,
+                )
+                yield record, Letter(note, message)
 
     async def waiting(
         self, positions: Positions, start: Position, end: int

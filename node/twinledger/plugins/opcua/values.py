@@ -153,9 +153,17 @@ def _reading(variable: Variable, time_us: int, variant: ua.Variant) -> Reading |
         return LedgerError(Code.BAD_SAMPLE_TIME, detail, next_step="Set the device's clock.")
     mapping = variable.mapping
     name = mapping.series or mapping.property or ""
-    privacy = (mapping.readers, mapping.keep)
     try:
-        return Reading(mapping.twin, name, time_us, value, variable.kind, variable.unit, *privacy)
+        return Reading(
+            mapping.twin,
+            name,
+            time_us,
+            value,
+            variable.kind,
+            variable.unit,
+            mapping.readers,
+            mapping.keep,
+        )
     except LedgerError as refusal:
         return LedgerError(refusal.code)  # the detail could quote a private value
 

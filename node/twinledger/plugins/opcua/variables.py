@@ -186,8 +186,16 @@ class Variable:
     def add_gap(self, period: range, cause: Cause, now_us: int) -> None:
         """Notes a gap. One that begins with the last one, and has its cause, has grown."""
         gaps = self.gaps
-        times = (now_us, self.watched_us)
-        gap = Gap(self.kind, self.twin, self.name, period.start, period.stop, cause.name, *times)
+        gap = Gap(
+            self.kind,
+            self.twin,
+            self.name,
+            after_us=period.start,
+            before_us=period.stop,
+            cause=cause.name,
+            noticed_us=now_us,
+            watched_us=self.watched_us,
+        )
         if gaps and (gaps[-1].after_us, gaps[-1].cause) == (gap.after_us, gap.cause):
             last = gaps.pop()
             gap = replace(last, before_us=max(gap.before_us, last.before_us), noticed_us=now_us)

@@ -87,7 +87,7 @@ class Revisions:
         gains = Counter[str]()
         for revision in self.revisions:
             for (_, target), links in revision.links.added.items():
-                gains[target] += len(links) * (target in self._existing)
+                gains[target] += len(links) if target in self._existing else 0
         async with best_effort(self._client.session, self._seconds):
             for target, _ in (+gains).most_common(HUBS_MAX):  # other designs may have added some
                 incoming[target] = await incoming_count(self._client.session, target, self._seconds)

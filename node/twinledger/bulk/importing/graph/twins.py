@@ -154,12 +154,13 @@ class TwinComparison:
             return
         values = self._values(twin_id, entries)
         self._check_count(len(values))
-        terms = "twins", 1, (twin_id,), entries[0]
-        write = self._write(creation(twin_id, model, values.items()), *terms)
+        operation = creation(twin_id, model, values.items())
+        write = self._write(operation, kind="twins", number=1, twins=(twin_id,), entry=entries[0])
         if self._room.share(write.cost) > 1:  # its properties follow in several transactions
             updates = [*self._updates(twin_id, None, [*values.items()], entries[0])]
             comparison.changes += [update._replace(number=0) for update in updates]
-            write = self._write(creation(twin_id, model), *terms)
+            empty = creation(twin_id, model)
+            write = self._write(empty, kind="twins", number=1, twins=(twin_id,), entry=entries[0])
         comparison.plan(comparison.creations, write)
 
     def _plain_creation(self, twin_id: str, entries: Sequence[TwinEntry]) -> Write | None:

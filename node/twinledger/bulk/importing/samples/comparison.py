@@ -305,8 +305,10 @@ class SampleComparison:
         firsts: dict[object, int] = {}
         for index, (time_us, value) in enumerate(zip(hour.times_us, hour.values, strict=True)):
             if firsts.setdefault((time_us, identity(value)), index) != index:
-                repeat = "repeated readings", self._position(hour, index)
-                self._comparison.accounts.add(Item.READINGS, Fate.MERGED, 1, *repeat)
+                position = self._position(hour, index)
+                self._comparison.accounts.add(
+                    Item.READINGS, Fate.MERGED, 1, "repeated readings", position
+                )
         self._comparison.repeats += len(hour.lines) - len(firsts)
         return selected(hour, [*firsts.values()])
 

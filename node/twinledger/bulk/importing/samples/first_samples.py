@@ -34,7 +34,8 @@ def first_samples(comparison: Comparison) -> Iterator[str]:
         name = printable(path_name(series.path) if is_one_twin else str(series), 70)
         unit = quoted_unit(run.unit)[1:-1]
         unit = unit[1:-1] if unit[:1] + unit[-1:] in ("()", "[]", "{}") else unit
-        unit += "?" * (Mark.LABEL in run.unit)
+        if Mark.LABEL in run.unit:
+            unit += "?"
         rows.append((name, unit or "-", _labels(run.values), time))
         rows += _converted(comparison, series, run)
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]

@@ -178,8 +178,10 @@ class PrivatePlan:
             return False
         if twin.id not in self._with_samples:
             with redirected(lambda _: None):
-                terms = self._writer.session, self._writer.reads, twin, self._seconds
-                samples = (await latest.with_latest(*terms, is_past=False)).private_latest
+                with_samples = await latest.with_latest(
+                    self._writer.session, self._writer.reads, twin, self._seconds, is_past=False
+                )
+                samples = with_samples.private_latest
             self._with_samples[twin.id] = {
                 sample.name for sample in samples if sample.time_us is not None
             }
@@ -189,15 +191,16 @@ class PrivatePlan:
         """Reads a bound series in the span of some sorted hours."""
         span = range(hours[0].times_us[0], hours[-1].times_us[-1] + 1)
         reader = SeriesReader(self._writer.session, self._writer.reads, series.twin_id, series.path)
-        bounds = Timestamp(span.start), Timestamp(span.stop)
+        start_time = Timestamp(span.start)
+        end_time = Timestamp(span.stop)
         try:
             with redirected(lambda _: None):
-                samples = await reader.samples(*bounds)
-                former = self._staging.former(await reader.corrections(*bounds))
+                samples = await reader.samples(start_time, end_time)
+                former = self._staging.former(await reader.corrections(start_time, end_time))
         except LedgerError as error:
             if error.code not in (Code.SERIES_ERASED, Code.SERIES_IS_PRIVATE):
                 raise
-            return Held({}, FormerSamples(), [span] * (error.code is Code.SERIES_IS_PRIVATE))
+            return Held({}, FormerSamples(), [span] if error.code is Code.SERIES_IS_PRIVATE else [])
         by_hour = defaultdict[int, list[tuple[int, Any]]](list)
         for sample in samples:
             by_hour[hour_of(sample[0])].append(sample)

@@ -59,9 +59,10 @@ class RecordedHours:
         recorded: dict[int, Recorded | None] = {}
         for hour in hours:
             if (known := totals.get(start_of(hour))) and known.count <= len(hour.lines):
-                first = hour.times_us[: known.count], hour.values[: known.count]
-                if chain_samples(ZERO_HASH, *first) == known.digest:
-                    recorded[known.from_us] = [*zip(*first, strict=True)]
+                times_us = hour.times_us[: known.count]
+                values = hour.values[: known.count]
+                if chain_samples(ZERO_HASH, times_us, values) == known.digest:
+                    recorded[known.from_us] = [*zip(times_us, values, strict=True)]
         differing = [
             start_us
             for start_us in map(start_of, hours)

@@ -165,7 +165,9 @@ class Router:
         path = series.path
         models = {PRESENT: route.model, **dict(enumerate(route.models))}
         known = {
-            stage: it for stage, model_id in models.items() if (it := self._library.get(model_id))
+            stage: resolved
+            for stage, model_id in models.items()
+            if (resolved := self._library.get(model_id))
         }
         units = {stage: units_of(model.parts.get(path)) for stage, model in known.items()}
         part = known[PRESENT].parts.get(path)

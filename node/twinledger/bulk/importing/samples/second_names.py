@@ -93,7 +93,7 @@ async def find_second_names(
             refusals[series.number] = _RENAMED, _detail(series, name, rule)
         if series.former_affixes and series.number not in refusals:
             sensors[str(series.affixes)].append(series)
-    matches = [it for own in sensors.values() if (it := await search.best_match(own))]
+    matches = [best for own in sensors.values() if (best := await search.best_match(own))]
     for group in _by_period(matches):
         refusals |= _refusals(group, comparison)
     return refusals | await _of_unknown_sensors(comparison, search, refusals)
@@ -174,7 +174,7 @@ def _refusals(matches: list[_Match], comparison: Comparison) -> _Refusals:
             continue
         is_clear = match.agreeing[key] > _Likeness.CONSTANT and all(map(match.beats, rivals))
         cause = _RENAMED if is_clear else _UNCLEAR
-        comparison.remedies.offer(cause, "former_rename", [rule] * is_clear)
+        comparison.remedies.offer(cause, "former_rename", [rule] if is_clear else [])
         comparison.remedies.offer(cause, "new_rename", [again])
         detail = _detail(match.series[key], path_name(key[1]), rule)
         refusals |= {series.number: (cause, detail) for series in match.series.values()}
@@ -218,7 +218,9 @@ class _Search:
     async def best_match(self, own: list[StagedSeries]) -> _Match | None:
         """Returns the former affixes under which most series of a sensor agree, if any do."""
         matches = [
-            it for affixes in own[0].former_affixes if (it := await self._match(own, affixes))
+            former
+            for affixes in own[0].former_affixes
+            if (former := await self._match(own, affixes))
         ]
         return max(matches, key=lambda match: sum(match.agreeing.values()), default=None)
 

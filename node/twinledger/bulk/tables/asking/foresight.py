@@ -110,7 +110,8 @@ class Foresight:
         for position, cause, detail, *_ in firsts:
             where = f"line {position.line}" if position.file == file and position.line else position
             causes.append(f"{self._refused[cause]:,} x {cause} ({where}{detail and ', '}{detail})")
-        causes += ["more of other causes"] * (len(self._refused) > _NAMED_MAX)
+        if len(self._refused) > _NAMED_MAX:
+            causes.append("more of other causes")
         problem = (
             f"{'some' if self._kept else 'all'} of it will be refused: {', and '.join(causes)}"
         )

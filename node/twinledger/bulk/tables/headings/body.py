@@ -83,7 +83,7 @@ def headed_table(
         pairs = zip(upper.texts[1:], lower.texts[1:], strict=False)
         table.titles += (f"{key}: {text}" for key, text in pairs if UNIT_HEADER.fullmatch(key))
     if count := len(heading.titles) - len(heading.strays):
-        table.heading_remarks.append(f"{count} title row{'s' * (count > 1)}")
+        table.heading_remarks.append(f"{count} title row{'s' if count > 1 else ''}")
     if not any(heading.header):
         table.heading_remarks.append(NO_HEADER)
     table.units = [list(map(written, unit.row[1])) for unit in heading.units]
@@ -238,7 +238,7 @@ class Body:
                     and row.forms.rstrip() == WORD
                     and not self._may_be_data(row)
                 )
-                self._put(row, self._kind(row) or COMMENTS * is_message)
+                self._put(row, self._kind(row) or (COMMENTS if is_message else ""))
             self._waiting = []
             self._waiting_cells = 0
             self._header = None

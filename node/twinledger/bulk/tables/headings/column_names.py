@@ -111,7 +111,7 @@ def _attempts(
     counts = Counter(names)
     if equal[0] - 1 in every and all(names[i] and counts[names[i]] >= _GROUPS_MIN for i in equal):
         yield _joined(
-            names, equal, _spread([name * (counts[name] == 1) for name in names]), "{1} {0}"
+            names, equal, _spread([name if counts[name] == 1 else "" for name in names]), "{1} {0}"
         )
 
 

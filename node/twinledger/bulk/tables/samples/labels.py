@@ -149,7 +149,8 @@ class LabelSurvey:
             numbers = dict[Hashable, int]()
             pairs = zip(groups, (label[position] for label in self._labels), strict=True)
             groups = [numbers.setdefault(pair, len(numbers)) for pair in pairs]
-            chosen += [column] * (len(numbers) > count)
+            if len(numbers) > count:
+                chosen.append(column)
             count = len(numbers)
         return chosen
 

@@ -433,7 +433,7 @@ class _ChosenTime:
         own_form, form = (
             date_format("date", columns.cells(indexes[0])) for indexes in (times, other)
         )
-        margin_us = SECOND_US * (form == "excel" or bool(form and not own_form))
+        margin_us = SECOND_US if form == "excel" or (form and not own_form) else 0
         if bool(form) != bool(own_form) and lacks_seconds(
             columns.cells((times if form else other)[0])
         ):

@@ -321,9 +321,14 @@ class SampleReader:
         counts = [(unit, len(list(equal))) for unit, equal in groupby(units)]
         for beside, count in counts or [("", len(values))] if values else ():
             part = slice(start, start := start + count)
-            samples = times_us[part], values[part], lines[part]
             run = SampleRun(
-                self._table.name, *names, *samples, texts=texts[part], origin=self._origin
+                self._table.name,
+                *names,
+                times_us[part],
+                values[part],
+                lines[part],
+                texts=texts[part],
+                origin=self._origin,
             )
             is_renamed = self._tags is not None or key.series in self.layout.new_names
             run.affixes = NO_AFFIXES if is_renamed else self._affixes.get(key.series, NO_AFFIXES)

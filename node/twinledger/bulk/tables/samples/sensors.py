@@ -353,7 +353,7 @@ def ask_for_sensors(
     """Adds the doubt whether some columns name sensors."""
     names = list(map(table.reference, sensors.columns))
     label = table.label(sensors.columns[0])
-    problem = f"the column{'s' * (len(names) > 1)} {table.labels(sensors.columns)}"
+    problem = f"the column{'s' if len(names) > 1 else ''} {table.labels(sensors.columns)}"
     problem += " may say what each row measures"
     if is_one_series:
         advice = f"import keeps sensors apart; if all rows are of one, add --ignore {label}"

@@ -185,7 +185,7 @@ class _Marks:
             marked = self._marked_lines(block)
             hints = self._hints(block, marked)
             for line, cells in zip(block.lines, zip(*block.columns, strict=True), strict=True):
-                yield hints.get(line), line * (line in hints or line in marked), cells
+                yield hints.get(line), line if line in hints or line in marked else 0, cells
 
     @cached_property
     def _verdicts(self) -> dict[_Hint | None, bool]:

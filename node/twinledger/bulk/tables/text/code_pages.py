@@ -299,7 +299,10 @@ def _reading(page: str, raw: Sequence[bytes]) -> _Reading:
     languages: list[_Language] = list(_PAGES[page][1])
     if page == WESTERN:  # these two look like Turkish and Hungarian, unless something else shows
         is_icelandic = _pattern(_NOT_TURKISH).search(text) and not re.search("[çü]", text)
-        languages += [_ICELANDIC] * bool(is_icelandic) + [_ESTONIAN] * ("ä" in text)
+        if is_icelandic:
+            languages.append(_ICELANDIC)
+        if "ä" in text:
+            languages.append(_ESTONIAN)
     parts = [_parts(word[:_WORD_BYTES_MAX]) for word in words]
     if page == WESTERN:  # the letters of another script may all look like signs
         parts = [
@@ -312,7 +315,9 @@ def _reading(page: str, raw: Sequence[bytes]) -> _Reading:
     odd = sorted(set.intersection(*misfits))
     is_known = re.search(_KNOWN_WORD, text) and 2 * len(odd) <= len(words)
     has_inner_capital = any(re.search("[a-z][À-Þ]", word) for word in words)
-    rank = list(_PAGES).index(page) + len(_PAGES) * has_inner_capital
+    rank = list(_PAGES).index(page)
+    if has_inner_capital:
+        rank += len(_PAGES)
     return _Reading(not is_known, len(odd), min(map(len, misfits)), rank, page, words, odd)
 
 

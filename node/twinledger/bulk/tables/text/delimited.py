@@ -117,7 +117,7 @@ def _separator(lines: Sequence[str], mapping: TableMapping) -> str:
             + sum(any(map(looks_like_time, row)) for row in rows)
             - _WEIGHT_OF_HEADER * sum(bool(_UNSPLIT.match(row[1])) for row in rows)
             + begins_with_time
-            + _WEIGHT_OF_HEADER * any(names_a_column(row, mapping) for row in rows)
+            + (_WEIGHT_OF_HEADER if any(names_a_column(row, mapping) for row in rows) else 0)
         )
 
     scores = {

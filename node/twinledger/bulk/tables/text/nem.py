@@ -83,7 +83,10 @@ class _File:
         self._has_twins = folded(mapping.twin_column or "") == "nmi"
         self._has_qualities = bool(mapping.good or mapping.quality)
         self.header = ["time", "series", "value", "unit"]
-        self.header += ["NMI"] * self._has_twins + ["quality"] * self._has_qualities
+        if self._has_twins:
+            self.header.append("NMI")
+        if self._has_qualities:
+            self.header.append("quality")
 
     def notes(self) -> Iterator[str]:
         counts: Counter[str] = Counter()
@@ -123,7 +126,9 @@ class _File:
     def _rows(self, readings: _Readings) -> Iterator[Row]:
         nmi, suffix, unit, _ = readings.channel
         series = suffix if self._has_twins else f"{nmi} {suffix}"
-        beside = [_UNITS.get(unit.lower(), unit), *[nmi] * self._has_twins]
+        beside = [_UNITS.get(unit.lower(), unit)]
+        if self._has_twins:
+            beside.append(nmi)
         for time, value, quality in zip(*readings[2:], strict=True):
             # Null data is written as 0.
             cells = [time, series, "" if quality == "N" else _FIRST_ZEROS.sub("", value), *beside]

@@ -57,7 +57,7 @@ def _carried(table: Table, date: int, clock: int, digits: int) -> Table:
     has_sections = date == len(table.header)
 
     def blocks() -> Iterator[Block]:
-        day = _section_date(table.titles[-1:] or [""]) * has_sections
+        day = _section_date(table.titles[-1:] or [""]) if has_sections else ""
         previous_us = 0
         for block in table.blocks():
             days = []
@@ -72,11 +72,13 @@ def _carried(table: Table, date: int, clock: int, digits: int) -> Table:
                     day, previous_us = own, 0
                 if (clock_us := _clock_us(written(row[clock]), digits)) is not None:
                     # A clock that goes back further than in autumn is of an unknown day.
-                    day = day * (clock_us >= previous_us - HOUR_US)
+                    if clock_us < previous_us - HOUR_US:
+                        day = ""
                     previous_us = clock_us
                 elif has_sections and not own and (written(row[clock]) or written(row[0])):
                     day = ""  # it may be the next date, in an unknown form
-                unknown = "?" * (has_sections and clock_us is None)  # or a date would pass as 00:00
+                # Without the question mark, a date would pass as 00:00.
+                unknown = "?" if has_sections and clock_us is None else ""
                 days.append((day or unknown) if written(row[clock]) else own)
                 keep.append(not (own and has_sections))
                 remarks += [] if keep[-1] else [((line, row), _SECTIONS)]
@@ -87,7 +89,7 @@ def _carried(table: Table, date: int, clock: int, digits: int) -> Table:
     notes = [*table.notes, "each date also holds for the rows below it"]
     return replace(
         table,
-        header=[*table.header, *[""] * has_sections],
+        header=[*table.header, ""] if has_sections else [*table.header],
         blocks=blocks,
         notes=notes,
         has_added_column=has_sections,

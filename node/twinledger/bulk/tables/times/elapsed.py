@@ -60,7 +60,7 @@ def ask_for_start(table: Table, first: Block, index: int, doubts: Doubts) -> Non
         problem, what = "has no date", "the first row's date, or the time from which it counts"
     elif match := _YEARLESS.fullmatch(cells[0]):
         problem, what = "has no year", "the first row's date"
-        rest = f"{match[2]} %H:%M{':%S' * bool(match[3])}"
+        rest = f"{match[2]} %H:%M{':%S' if match[3] else ''}"
         formats = [f"%m{match[1]}%d{rest}", f"%d{match[1]}%m{rest}"][:: -1 if match[2] else 1]
     elif _NUMBER.fullmatch(cells[0]) and not DATE_WORDS.search(words(header)):
         unit = time_unit_in(header)

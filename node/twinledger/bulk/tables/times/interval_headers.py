@@ -123,7 +123,8 @@ def _clock_run(name: str, labels: Mapping[int, Sequence[str]]) -> Run | None:
         return None
     # A last 00:00 ends the day, and a gas day runs until 06:00 of the next date.
     for index in range(1, len(starts)):
-        starts[index] += DAY_MINUTES * (starts[index - 1] - starts[index] >= DAY_MINUTES // 2)
+        if starts[index - 1] - starts[index] >= DAY_MINUTES // 2:
+            starts[index] += DAY_MINUTES
     run = Run(_quantity(name), Span.CLOCKS, list(labels), starts)
     if min(ends) >= 0:
         ends = [a + (b - a) % DAY_MINUTES for a, b in zip(starts, ends, strict=True)]

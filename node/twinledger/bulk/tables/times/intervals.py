@@ -235,8 +235,11 @@ class _Rows:
         keys = self._take_keys(twin, units)
         has_qualities = any(qualities for _, qualities in values)
         time = table.reference(self._times[0]) if self._times else "time"
-        header = [time, "series", "value", "unit", *[_QUALITY] * has_qualities]
-        header += ["twin"] * (twin is not None)
+        header = [time, "series", "value", "unit"]
+        if has_qualities:
+            header.append(_QUALITY)
+        if twin is not None:
+            header.append("twin")
         stated = [run.name if read_unit(run.name) else unit_in(run.name) for run, _ in values]
         if table.units:
             stated = [
@@ -260,8 +263,10 @@ class _Rows:
                     series = affixes.noted_in(long_table.affixes, bare or "value")
                     more = [times, [series] * count, cells[:count]]
                     more += [[row[units[0]] if units and not unit else unit] * count]
-                    more += [[row[quality] for quality in qualities[:count]]] * has_qualities
-                    more += [] if twin is None else [[row[twin]] * count]
+                    if has_qualities:
+                        more.append([row[quality] for quality in qualities[:count]])
+                    if twin is not None:
+                        more.append([row[twin]] * count)
                     lines += [line] * count
                     for column, added in zip(long, more, strict=True):
                         column.extend(added)

@@ -216,7 +216,7 @@ class TimeFinder:
         elif advice and numbers and numbers == list(filter(self._columns.cells, self._free)):
             sentence += ", or --start TIME and --step LENGTH if the rows are evenly spaced"
             answers = start_answers(self._table.titles, "the time of the first row")
-        options = "time time_format id" + " start step" * bool(answers)
+        options = "time time_format id start step" if answers else "time time_format id"
         doubts.add(sentence + advice, options, answers=answers or self._as_register(advice))
 
     def _as_register(self, advice: str) -> list[FileAnswer]:

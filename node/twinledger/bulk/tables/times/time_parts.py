@@ -110,7 +110,7 @@ def parts_named(table: Table, indexes: Sequence[int]) -> dict[int, str]:
         part = part_named(table.header[index])
         parts[index] = part if part != "mm" else "minute" if has_hour else "month"
         has_hour |= part == "hour"
-    letters = "".join(it if len(it := words(table.header[i])) == 1 else " " for i in indexes)
+    letters = "".join(word if len(word := words(table.header[i])) == 1 else " " for i in indexes)
     if run := re.search("ymd(h(ms?)?)?", letters):
         names = "year", "month", "day", "hour", "minute", "second"
         parts.update(zip(indexes[run.start() : run.end()], names, strict=False))
@@ -315,7 +315,7 @@ class TimeParts:
                 (int(a), int(b)) for a, b in cells if re.fullmatch(r"\d\d? \d{1,3}", f"{a} {b}")
             }
         hours = {hour_text for hour_text, _ in pairs}
-        count = max((interval_text for _, interval_text in pairs), default=0)
+        count = max((number for _, number in pairs), default=0)
         if str(count) not in WITHIN_HOUR:  # they are numbered through the day
             self.clock_columns.remove(hour)
             return

@@ -54,7 +54,8 @@ def _borders(page: str, grids: Grids) -> Iterator[tuple[str, str, str]]:
             attributes = token["rest"].lower()
             text = ""
         elif border in ("td", "th"):
-            text = grids.checked(text + (token["text"] or " " * (tag in ("br", "p", "div"))))
+            spacing = " " if tag in ("br", "p", "div") else ""
+            text = grids.checked(text + (token["text"] or spacing))
     yield border, attributes, ""
 
 

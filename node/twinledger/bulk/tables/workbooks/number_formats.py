@@ -106,4 +106,5 @@ def time_text(cell: date | time | timedelta) -> str:
     if not isinstance(cell, timedelta):
         return cell.isoformat()
     hours, rest = divmod(abs(cell), timedelta(hours=1))
-    return f"{'-' * (cell.days < 0)}{hours:02}{(DAY_ZERO + rest).time().isoformat()[2:]}"
+    sign = "-" if cell.days < 0 else ""
+    return f"{sign}{hours:02}{(DAY_ZERO + rest).time().isoformat()[2:]}"

@@ -212,10 +212,10 @@ def _table(book: Workbook, sheet: str, name: str, mapping: TableMapping) -> Tabl
         while some := list(islice(rest, BLOCK_CELLS // width)):
             yield Block.of(some, width)
 
+    remarks = ["encoding CP1252"] if part.is_encoding_assumed else []
     is_alone = mapping.sheet != ALL_SHEETS
-    remarks = ["encoding CP1252"] * part.is_encoding_assumed + [
-        f"sheet {argument(sheet)}"
-    ] * is_alone
+    if is_alone:
+        remarks.append(f"sheet {argument(sheet)}")
     table = headed_table(heading, name, blocks, remarks, [*rows(part.rows - TAIL_ROWS)])
     table.sheet, table.is_encoding_assumed = sheet, part.is_encoding_assumed
     if is_alone and (others := [name for name in book.filled if name != sheet]):

@@ -38,7 +38,7 @@ def is_log_of(twin_id: str, member: str) -> bool:
 
 def mark_of(event: Event) -> str:
     """Returns the text by which an export says whose log has an event."""
-    return event.digest + "-declared" * event.is_declaration
+    return f"{event.digest}-declared" if event.is_declaration else event.digest
 
 
 def is_log_series(name: str) -> bool:

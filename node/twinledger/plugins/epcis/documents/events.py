@@ -115,8 +115,12 @@ def read_event(body: Any) -> Event:
     content = {key: value for key, value in body.items() if key not in _NOT_OF_THE_EVENT}
     text = json_text(body)
     digest = digest_of(_canonical(content | {"eventTime": time_us}, 0))
-    words = _word(body, "bizStep"), _action(body, kind), _word(body, "disposition")
-    event = Event(body, text, digest, kind, time_us, *words, *_things(body, kind))
+    step = _word(body, "bizStep")
+    action = _action(body, kind)
+    disposition = _word(body, "disposition")
+    event = Event(
+        body, text, digest, kind, time_us, step, action, disposition, *_things(body, kind)
+    )
     _check_rest(event)
     return event
 

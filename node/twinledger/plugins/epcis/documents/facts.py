@@ -177,7 +177,9 @@ def paths_of(fact: Fact) -> list[str]:
     paths = [f"reported/{path}" for path in values_of(fact)]
     if (name := fact.get("relationship")) or fact.get("target"):
         paths.append(f"relationship/{name}/{fact.get('target')}".removesuffix("/"))
-    return paths + [f"relationship/{CONTAINS}"] * bool(fact.get("parent"))
+    if fact.get("parent"):
+        paths.append(f"relationship/{CONTAINS}")
+    return paths
 
 
 def targets_of(facts: Iterable[Fact]) -> set[tuple[str, str]]:

@@ -94,7 +94,8 @@ class SampleStager:
             thing = things[key[0]]
             series = key[1]
             is_denied = await things.is_denied(thing, f"telemetry/{series}")
-            if loss := thing.obstacle or (FOREIGN * is_denied) or thing.lacks(Slot.SERIES, series):
+            denial = FOREIGN if is_denied else ""
+            if loss := thing.obstacle or denial or thing.lacks(Slot.SERIES, series):
                 self._staging.add(Loss(loss, len(own)))
                 continue
             samples = [

@@ -376,8 +376,14 @@ class _Events:
             new = (entry for entry in entries if entry.event.identity not in self._log.events)
             return await private_leak(self._client, things, readings_of(new)[0], privacy)
         doubt = "these events were private" if self._was_private else self._doubt
-        terms = readings_of(entries)[0], self._staging.private, self._effects.private_paths
-        return public_leak(things, *terms, doubt=None if self._choices.public else doubt)
+        readings, _losses = readings_of(entries)
+        return public_leak(
+            things,
+            readings,
+            self._staging.private,
+            self._effects.private_paths,
+            doubt=None if self._choices.public else doubt,
+        )
 
 
 def _relayed(event: Event) -> Event:

@@ -78,8 +78,9 @@ class Withdrawals:
                 self._denied += len(recorded)
             elif recorded:
                 samples = [(fact.time_us, dict(fact.entries)) for fact in recorded]
-                terms = _FACT_REASON, samples, own[recorded[0]]
-                self._planned.append(_Withdrawal(twin_id, SERIES, *terms))
+                self._planned.append(
+                    _Withdrawal(twin_id, SERIES, _FACT_REASON, samples, own[recorded[0]])
+                )
 
     async def add_readings(
         self, client: Client, things: Things, wrong: Readings, kept: Readings, void: _Keys

@@ -99,7 +99,8 @@ def _agree(key: str, sent: Any, edited: Any, may_differ: Callable[[Any], bool]) 
     if key in _MENTIONING:
         return len(edited) <= len(sent) and all(may_differ(name) or name in edited for name in sent)
     return all(
-        _agree(key, sent_item, other, may_differ) for sent_item, other in zip_longest(sent, edited)
+        _agree(key, sent_item, edited_item, may_differ)
+        for sent_item, edited_item in zip_longest(sent, edited)
     )
 
 

@@ -242,9 +242,10 @@ class Filing:
         is_new = outcome is not Relation.SAME or not self._has(twin_id, name)
         is_erased = self._dossiers[twin_id].is_erased
         is_closed = any(self.obstacle(former_id, RESULTS) == _CLOSED for former_id in former)
-        if cause := _CLOSED * is_closed or (
-            self._hindrance(located) if is_new and not is_erased else ""
-        ):
+        cause = _CLOSED if is_closed else ""
+        if not is_closed and is_new and not is_erased:
+            cause = self._hindrance(located)
+        if cause:
             return self._refuse(located, cause)
         is_repeated = name in self.filed.get(twin_id, ())
         revision = history[-1][0].revision if history else 0
@@ -277,21 +278,24 @@ class Filing:
             finding = Finding(
                 "STILL_STORED", text.format(*sentences(MOVED, names)), twin=min(names)[0]
             )
-            self._comparison.warnings += [finding] * (finding not in self._comparison.warnings)
+            if finding not in self._comparison.warnings:
+                self._comparison.warnings.append(finding)
 
     def _relation(self, located: Located, known: Sequence[tuple[str, Resource]]) -> Relation:
         """Compares a resource with its known versions, each of which comes after its twin."""
-        versions = [holder_id for _, holder_id in known]
+        versions = [version for _, version in known]
         last = self._last[located.name]
 
-        def compared(it: Located) -> Relation:
-            is_back = _has_left(self._dossiers[it.twin_id], it.name)
-            has_moved = known[-1][0] != it.twin_id
-            if not has_moved and self._withholding.is_stored_alike(it.entry.resource, versions[-1]):
+        def relation_to_known(candidate: Located) -> Relation:
+            is_back = _has_left(self._dossiers[candidate.twin_id], candidate.name)
+            latest_twin_id, latest = known[-1]
+            has_moved = latest_twin_id != candidate.twin_id
+            incoming = candidate.entry.resource
+            if not has_moved and self._withholding.is_stored_alike(incoming, latest):
                 return Relation.SAME
-            return relation(it.entry.resource, versions, has_moved=has_moved, is_back=is_back)
+            return relation(incoming, versions, has_moved=has_moved, is_back=is_back)
 
-        outcome = compared(located)
+        outcome = relation_to_known(located)
         resource = located.entry.resource
         if outcome is Relation.UNORDERED and self._names_erased(located):
             # The sender still has the version from which the reference was taken out here.
@@ -299,7 +303,7 @@ class Filing:
             outcome = Relation.OLDER if is_edited else outcome
         is_written = self._comparison.on_conflict is OnConflict.WRITE
         # Of the versions in one import the last wins, so a second import must not write them again.
-        if is_written and outcome in _CONFLICTS and compared(last) is Relation.SAME:
+        if is_written and outcome in _CONFLICTS and relation_to_known(last) is Relation.SAME:
             is_known = any(version.json == resource.json for version in versions)
             return (
                 Relation.OLDER if is_known or last.entry.resource.kind == OBSERVATION else outcome

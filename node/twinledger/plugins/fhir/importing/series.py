@@ -96,9 +96,8 @@ def touched_series(
     ):
         if result.measure and (known := series.get(name_of(result.measure))):
             known.wanted[_key(result)] += 1
-    return [
-        series[series_name] for series_name in sorted(series)
-    ]  # the order of corrections is public
+    # The order of corrections is public.
+    return [series[series_name] for series_name in sorted(series)]
 
 
 def _legend(result: Result) -> dict[str, str]:
@@ -115,7 +114,7 @@ def _count_excluded(comparison: Comparison, result: Result) -> None:
     fate = Fate.GAPS if exclusion == ABSENT else Fate.LEFT_OUT
     what = f"results that {exclusion}: stored, but in no series"
     comparison.accounts.add(Item.READINGS, Fate.READ)
-    comparison.accounts.add(Item.READINGS, fate, 1, what * (fate is Fate.LEFT_OUT), _ALL)
+    comparison.accounts.add(Item.READINGS, fate, 1, what if fate is Fate.LEFT_OUT else "", _ALL)
 
 
 class SeriesComparison:
@@ -169,8 +168,8 @@ class SeriesComparison:
             if spare[result.time_us]:
                 old, _ = spare[result.time_us].pop()
                 changes.append((SampleChange(result.time_us, old, result.value), position))
-            elif cause := series.obstacle or _UNSEEN * any(
-                result.time_us in span for span in unseen
+            elif cause := series.obstacle or (
+                _UNSEEN if any(result.time_us in span for span in unseen) else ""
             ):
                 comparison.accounts.add(Item.READINGS, Fate.READ)
                 self._refuse(position, cause, f"{series.name} of {series.twin_id}", 1)
@@ -184,18 +183,19 @@ class SeriesComparison:
         """Fills in what the ledger has."""
         times_us = [result.time_us for result, _ in (*series.stated, *series.former)]
         span = range(min(times_us), max(times_us) + 1)
-        bounds = Timestamp(span.start), Timestamp(span.stop)
+        start_time = Timestamp(span.start)
+        end_time = Timestamp(span.stop)
         reader = SeriesReader(self._client.session, self._client.reads, series.twin_id, series.name)
         try:
             with redirected(lambda _: None):
-                samples = await reader.samples(*bounds)
+                samples = await reader.samples(start_time, end_time)
                 held = _as_imported(samples, ())
                 if series.former or any(_key(result) not in held for result, _ in series.stated):
-                    held = _as_imported(samples, await reader.corrections(*bounds))
+                    held = _as_imported(samples, await reader.corrections(start_time, end_time))
         except LedgerError as error:
             if error.code not in (Code.SERIES_ERASED, Code.SERIES_IS_PRIVATE):
                 raise
-            series.unseen = [span] * (error.code is Code.SERIES_IS_PRIVATE)
+            series.unseen = [span] if error.code is Code.SERIES_IS_PRIVATE else []
         else:
             series.held, series.unseen = held, unseen_periods(samples)
 

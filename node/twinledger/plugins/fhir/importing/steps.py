@@ -145,7 +145,8 @@ class FhirImport(Standard):
         erasure = operations.erase_content(twin_id, leftovers[0].path)
         self._leftovers[twin_id] = {leftover.name for leftover in leftovers}
         comparison.new["files"] += 1
-        comparison.notes += [_MOVED] * (len(self._leftovers) == 1)
+        if len(self._leftovers) == 1:
+            comparison.notes.append(_MOVED)
         try:
             await client.writer.sender.simulate([erasure], self.timeout_seconds)
         except Rejected as error:
@@ -177,8 +178,12 @@ class FhirImport(Standard):
         every = twin_ids.union(*named)  # of these it only matters whether they are erased
         twins = await existing_twins(client.reads, every, every, lambda _: None)
         dossiers = {twin_id: Dossier(twin_id, whole(twins.get(twin_id))) for twin_id in every}
-        terms = client.session, opener.holders, self.timeout_seconds
-        await for_each(twin_ids & twins.keys(), lambda twin_id: dossiers[twin_id].read(*terms))
+        await for_each(
+            twin_ids & twins.keys(),
+            lambda twin_id: dossiers[twin_id].read(
+                client.session, opener.holders, self.timeout_seconds
+            ),
+        )
         return dossiers
 
     def _values(self, dossier: Dossier, series: list[Series], patient: str) -> dict[str, Any]:
@@ -247,8 +252,9 @@ class FhirImport(Standard):
     async def send_last(self, client: Client, delivery: Delivery) -> None:
         """Destroys the leftovers."""
         for twin_id, names in self._leftovers.items():
-            terms = self._register, self.choices.copies, self.timeout_seconds
-            if receipt := await destroy_leftovers(client, twin_id, names, *terms):
+            if receipt := await destroy_leftovers(
+                client, twin_id, names, self._register, self.choices.copies, self.timeout_seconds
+            ):
                 delivery.note_recorded("files", 1, [receipt])
 
     def reworded(self, warning: Finding) -> Finding:

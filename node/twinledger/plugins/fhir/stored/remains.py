@@ -113,7 +113,8 @@ class Search:
     async def _dossier(self, twin: Twin, folders: Sequence[str]) -> Dossier:
         dossier = Dossier(twin.id, twin, folders)
         await dossier.read(self._writer.session, self._opener.holders, self._seconds)
-        self._unread += [twin.id] * bool(dossier.unreadable or twin.partial)
+        if dossier.unreadable or twin.partial:
+            self._unread.append(twin.id)
         return dossier
 
     async def _check_former(self, twin: Twin, own: Dossier, names: Collection[str]) -> None:
