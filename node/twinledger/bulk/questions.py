@@ -147,7 +147,7 @@ class FirstRows(NamedTuple):
     width: int = 0
 
     def columns_in(self, questions: Iterable[FileQuestion]) -> list[int]:
-        """Returns the indexes of the columns that the answers to some questions name."""
+        """Returns the indexes of the columns that the answers to `questions` name."""
         options = (
             value
             for question in questions
@@ -195,7 +195,7 @@ class FileAmbiguous(LedgerError):  # noqa: N818 - named like its code
 
 
 def ambiguity(questions: Sequence[FileQuestion]) -> FileAmbiguous:
-    """Returns the error that states some questions."""
+    """Returns the error that states `questions`."""
     named = questions[: 1 + _NAMED_MAX]
     lines = [
         question.text if index and question.file == named[index - 1].file else str(question)

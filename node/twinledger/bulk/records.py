@@ -73,7 +73,7 @@ class TwinEntry:
         id: Its name.
         model: A model's id or a free label; empty if the file names none.
         reported: Values by path. Each is of a type that the ledger stores.
-        desired: Likewise.
+        desired: Desired values by path, of the same types.
         retired: Whether it is retired.
         successor: The twin that replaced a retired one, if any.
         is_from_table: Whether the types were read off text cells. The twin's model then decides
@@ -198,9 +198,9 @@ class SampleRun:
         column: What --unit calls the series, if it has a unit.
         origin: Its table.
         affixes: The part of `series` that keeps sensors apart.
-        former_affixes: Those with which an earlier import may have recorded the series.
+        former_affixes: The affixes with which an earlier import may have recorded the series.
         fuller_names: The names that it would have beside other sensors, with their affixes.
-        sensor_affixes: Those with its sensor, if its name does not show whose series it is.
+        sensor_affixes: The affixes with its sensor, if its name does not show whose series it is.
         is_private: Whether it was exported from a private series, and must not become public.
         keep_days: The retention that it had there, where 0 is for ever; None if unknown.
         has_typed_id: Whether its twin's id and its name may be mistyped.

@@ -1,4 +1,4 @@
-"""Under which of its models a migrated twin's samples were recorded.
+"""Works out which model a migrated twin had when each of its samples was recorded.
 
 A migration keeps the samples, so a twin's present model may lack their series, or give it another
 type or unit. An export notes the models in a file of their own. An archive without that file may

@@ -1,4 +1,4 @@
-"""The rows of an archive's samples.csv, in both directions. Both work on whole columns."""
+"""Writes and reads the rows of an archive's samples.csv, a whole column at a time."""
 
 import csv
 import json
@@ -36,7 +36,7 @@ def time_cells(times_us: Sequence[int]) -> list[str]:
 def rows_text(
     twin_id: str, series: str, times_us: Sequence[int], values: Sequence[CanonicalValue]
 ) -> str:
-    """Returns the lines of some samples. Each value is JSON, whatever its neighbours are."""
+    """Returns the CSV lines of samples. Each value is JSON, whatever its neighbours are."""
     # Of all ids and paths, only a path that begins with a minus could pass for a formula.
     name = _quoted(json.dumps(series)) if series.startswith("-") else series
     cells = [_quoted(cell_text(value, among_numbers=True)) for value in values]
@@ -53,7 +53,7 @@ def _quoted(cell: str) -> str:
 
 
 def runs_of(file: str, first_line: int, lines: Sequence[str]) -> Iterator[SampleRun]:
-    """Yields the samples in some lines, one run for each series.
+    """Yields the samples in `lines`, one run for each series.
 
     Raises:
         LedgerError: FILE_UNREADABLE, with the first line that is wrong.
@@ -84,7 +84,7 @@ def runs_of(file: str, first_line: int, lines: Sequence[str]) -> Iterator[Sample
 
 
 def kept_runs_of(file: str, first_line: int, lines: Sequence[str]) -> Iterator[SampleRun]:
-    """Does the same for lines that end with a retention."""
+    """Yields the runs of samples in `lines` that each end with a retention."""
     for cell, alike in groupby(
         (line.rpartition(",") for line in lines), lambda row: row[2].strip()
     ):

@@ -1,4 +1,4 @@
-"""`export`: the order of the work, and the count of what is left out."""
+"""Runs an export step by step, and counts what it leaves out."""
 
 import asyncio
 from collections import Counter

@@ -35,7 +35,7 @@ async def write_history(reads: Reads, twin_id: str, last: int, writer: Writer) -
 
 
 async def _first_kept(reads: Reads, twin_id: str, versions: range) -> int:
-    """Returns the oldest of some versions whose block a node has; their end if there is none."""
+    """Returns the oldest of `versions` whose block a node has; their end if there is none."""
     low, high = versions.start, versions.stop
     while low < high:
         middle = (low + high) // 2

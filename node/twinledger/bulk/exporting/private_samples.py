@@ -72,7 +72,7 @@ def end_of(source: Source) -> int:
 
 
 def _keep_days(records: Mapping[str, PrivateSeries], hour: HourOfSamples) -> int:
-    """Returns the shortest retention of the periods that some samples touch."""
+    """Returns the shortest retention of the periods that the samples of `hour` touch."""
     _, name, times_us, _ = hour
     limited = (
         binding for binding in records[name].bindings if binding.keep_days and not binding.erased

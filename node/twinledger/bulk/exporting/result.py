@@ -23,14 +23,14 @@ class Export:
         block_time_us: That block's time.
         proven: Whether the reads were checked against a certified head.
         models: The number of models that it holds.
-        twins: Likewise.
-        relationships: Likewise.
-        samples: Likewise.
+        twins: The number of its twins.
+        relationships: The number of its relationships.
+        samples: The number of its samples.
         updates: The number of updates in its history.
         left_out: What it does not hold, and why. Nothing counts that is hidden from the caller.
         events: The number of its EPCIS events.
         rights: The number of its rights, fleet rights and sign-offs.
-        private_values: Likewise.
+        private_values: The number of its private values.
         files: The number of its attached files.
     """
 

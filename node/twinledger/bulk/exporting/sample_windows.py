@@ -95,7 +95,7 @@ class SampleWindows:
     async def _of_each[Result](
         self, read: Callable[[str, range], Awaitable[Result]], numbers: range
     ) -> dict[str, Result]:
-        """Returns what `read` does for each series that meets some hours, given those times."""
+        """Calls `read` for each series that meets the hours `numbers`, and returns the results."""
         turns = asyncio.Semaphore(READ_AHEAD)
         tasks = dict[str, asyncio.Task[Result]]()
 

@@ -210,7 +210,7 @@ async def updates_between(
 
 
 def with_needed(model_ids: Iterable[str], models: Mapping[str, Model]) -> list[Model]:
-    """Returns some models and all that they need, the needed first, in a reproducible order."""
+    """Returns the models and all that they need, the needed first, in a reproducible order."""
     needs: dict[str, tuple[str, ...]] = {}
     unread = sorted(model_ids, reverse=True)
     while unread:

@@ -26,7 +26,7 @@ class Accounts:
         what: str = "",
         position: Position | None = None,
     ) -> None:
-        """Counts some items. The arguments are the fields of a `Tally`."""
+        """Counts `number` items. The arguments are the fields of a `Tally`."""
         self._numbers[item, fate] += number
         if not (what and position):
             return

@@ -1,4 +1,4 @@
-"""The shared state and the planned writes of comparing twins, relationships and samples."""
+"""Holds the state that the comparisons of an import share, and the writes that they plan."""
 
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Sequence
@@ -95,16 +95,17 @@ class Comparison:
         revisions: How each building model changes.
         firsts: The operations that come first and in order: a design's index, and removals.
         creations: The operations that create twins.
-        stages: Those that lead twins along their routes, each list before its stage's samples.
-        changes: Those that need the twins: updates and relationships.
-        replacements: Those that give existing relationships other properties.
+        stages: The operations that lead twins along their routes. Each list comes before its
+            stage's samples.
+        changes: The operations that need the twins: updates and relationships.
+        replacements: The operations that give existing relationships other properties.
         protocol: The protocol version in force.
         is_public: Whether names that are or were private may be published.
         compared_at_us: The ledger's time before the twins were read.
         denial: Why the importer's member may not register the new models, if so.
         stop: Why its private series cannot be recorded, if so.
-        retirements: Those that follow all data, since a retired twin takes nothing more.
-        read_denials: Those that hide a twin's parts. They come before its samples.
+        retirements: The operations that follow all data, since a retired twin takes nothing more.
+        read_denials: The operations that hide a twin's parts. They come before its samples.
         rights: The other rights and the sign-offs. They come last, since they may forbid the rest.
     """
 

@@ -39,7 +39,7 @@ class PlannedCorrections:
         self._names: dict[tuple[str, str], str] = {}
 
     def add(self, series: StagedSeries, position: Position, change: SampleChange) -> None:
-        """Notes a change. Those of a series come in the order of time."""
+        """Notes a change. The changes of one series come in the order of time."""
         self._names[series.twin_id, series.path] = str(series)
         self._planned[series.twin_id, series.path].append(_Planned(position, change))
         self.count += 1

@@ -44,11 +44,11 @@ class DesignRevision:
         name: The design's name.
         is_new: Whether the file begins the design.
         added: The elements that it adds.
-        changed: Those whose values or relationships differ.
-        removed: Those that it no longer has.
+        changed: The elements whose values or relationships differ.
+        removed: The elements that the file no longer has.
         unchanged: The number of the design's other elements.
         shared: The number of its elements that belong to other designs, and stay as they are.
-        kept: Those that it no longer has, and that stay because another design has them.
+        kept: The elements that the file no longer has, but that stay since another design has them.
     """
 
     file: str

@@ -1,4 +1,4 @@
-"""Tells the files of one design apart, so that an earlier one does not pass for a revision."""
+"""Identifies each file of a building model, so that an earlier one does not pass for a revision."""
 
 import re
 from contextlib import suppress

@@ -28,7 +28,7 @@ _LISTING_FROM: Final = 64
 async def existing_twins(
     reads: Reads, twin_ids: Collection[str], whole: Collection[str], note: Callable[[int], None]
 ) -> dict[str, TwinSummary]:
-    """Returns those of some twins that exist. Each one that is also in `whole` is a `Twin`.
+    """Returns the twins of `twin_ids` that exist. Each one that is also in `whole` is a `Twin`.
 
     A node that leaves one out of its list gains nothing: the ledger rejects its creation, and
     nothing else is then sent for it.
@@ -102,7 +102,7 @@ class ModelLibrary:
         self._models |= {model.id: model for model in models}
 
     async def load(self, model_ids: Iterable[str], timeout_seconds: float | None) -> None:
-        """Reads the registered ones among some models, and all that any model needs."""
+        """Reads the registered models among `model_ids`, and all that any model needs."""
         needed = chain.from_iterable(read_model(model).needs for model in self._models.values())
         wanted = {
             model_id for model_id in (*model_ids, *needed) if model_id.startswith(CHECKED_PREFIX)

@@ -109,7 +109,7 @@ def renames(
 
 
 def rename_advice(values: Iterable[str]) -> str:
-    """Returns the advice to add some of what `renames` returns."""
+    """Returns the advice to add a --rename for each of `values`, which come from `renames`."""
     return " ".join(["add", *(f"--rename {shells.quoted(value)}" for value in values)])
 
 

@@ -70,7 +70,7 @@ def _public_series(comparison: Comparison, twin_ids: Collection[str]) -> Iterato
 
 
 def _properties(twins: Mapping[str, Sequence[TwinEntry]]) -> Iterator[tuple[str, str]]:
-    """Does the same for properties."""
+    """Yields each twin with each of its property names, unless its id cannot be mistyped."""
     for twin_id, entries in twins.items():
         for entry in entries:
             if entry.has_typed_id:

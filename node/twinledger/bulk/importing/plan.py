@@ -190,14 +190,14 @@ class ImportAccount:
     Attributes:
         read: How many the files have.
         with_data: Rows or entries that hold the readings, twins or relationships.
-        new: Those that will be recorded.
-        present: Those that the ledger already has.
+        new: How many will be recorded.
+        present: How many the ledger already has.
         corrections: Readings that correct a recorded sample.
-        merged: Those that repeat an earlier one, and become one with it.
-        gaps: Those that are empty, or of bad quality.
-        left_out: Those that the plan lists as left out or not imported, such as footers.
+        merged: How many repeat an earlier one, and become one with it.
+        gaps: How many are empty, or of bad quality.
+        left_out: How many the plan lists as left out or not imported, such as footers.
         conflicts: Readings that are not recorded because of a conflict.
-        refused: Those that cannot be imported.
+        refused: How many cannot be imported.
     """
 
     read: int = 0

@@ -69,7 +69,7 @@ else:
 
 _NAMED_MODELS_MAX: Final = 50
 _TURN: Final = 100
-"""After so many twins the event loop gets a turn: for Ctrl-C, or for a mirror's other requests."""
+"""The twins between two turns of the event loop, which serve Ctrl-C and a mirror's requests."""
 _UNTYPED: Final = " (a free label cannot be added later; for a type such as Pump, add --model)"
 _PROPERTIES: Final = "readers are for samples; every member would see the properties in the files"
 _PUBLISH: Final = "Leave them out, or add --public: the samples stay private. Nothing was recorded."

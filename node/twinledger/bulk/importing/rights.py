@@ -67,7 +67,7 @@ class RightsComparison:
         self._present: dict[Hashable, Hashable] = {}
         """The terms of the ledger's rights, by what they apply to."""
         self._seen: dict[Hashable, Hashable] = {}
-        """Likewise those of the import."""
+        """The terms of the import's rights, by what they apply to."""
         self._grantees: set[str] = set()
 
     async def run(self) -> None:

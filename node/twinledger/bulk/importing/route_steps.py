@@ -1,4 +1,4 @@
-"""Completes the migrations on a twin's route, each of which must list all that the twin holds.
+"""Completes the operations that migrate a twin, since each must list all that the twin holds.
 
 Rules may set properties while the twin takes the samples of an earlier model, so the list is only
 known just before the migration is sent.
@@ -98,7 +98,7 @@ def trials(comparison: Comparison) -> Iterator[list[Write | Batch]]:
 
 
 def _left_by(path: list[Write], twin: Twin) -> Twin:
-    """Returns a twin without the properties that some steps delete."""
+    """Returns a twin without the properties that the steps of `path` delete."""
     gone = {
         path_of(change)
         for write in path

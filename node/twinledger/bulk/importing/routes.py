@@ -1,4 +1,4 @@
-"""The models through which a twin passes, so that it takes the samples from before its migrations.
+"""Lists the earlier models of an exported twin, so that its samples from before a migration fit.
 
 A ledger checks a sample against the model that its twin has at that moment, and that model gives
 it its unit. So such a twin is created empty with an earlier model, gets that model's samples, and
@@ -23,7 +23,7 @@ class Route:
 
     Attributes:
         model: The present model.
-        models: Those that it may have before, in order. The first is a free label, or empty.
+        models: The models that it may have before, in order. The first is a free label, or empty.
         closed: Why a stage takes no samples, for each that does not.
         used: The stages that get new samples.
         awaited: For a twin that is in use with an earlier model, the next one that it needs. It is
@@ -69,7 +69,7 @@ class Route:
                 first_stages[time_us] = turn
 
     def stages(self, series: str, hour: Hour) -> list[int]:
-        """Returns the stages of some samples of one hour."""
+        """Returns the stage of each sample of `hour`."""
         known = self._hours.get(series, {}).get(hour.times_us[0] // HOUR_US, PRESENT)
         if isinstance(known, int):
             return [known] * len(hour.lines)

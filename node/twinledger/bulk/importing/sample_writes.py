@@ -24,7 +24,7 @@ PER_BLOCK: Final = 10
 """A transaction takes about a tenth of a block's work, so that others' writes are not held up."""
 _FLUSH_SAMPLES: Final = 500_000
 _LANES: Final = 8
-"""So many groups of twins take turns, since the transactions of one twin wait for each other."""
+"""The number of groups of twins that take turns, since one twin's transactions wait in line."""
 
 
 class _Sources(Sequence[Any]):

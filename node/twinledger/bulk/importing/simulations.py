@@ -24,7 +24,7 @@ from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.errors import Code, LedgerError
 
 _TRIED_MAX: Final = 50
-"""So many operations of each kind are simulated."""
+"""The greatest number of operations of each kind that are simulated."""
 _DOUBTS_MAX: Final = 8
 _EXAMINED_MAX: Final = 2_000
 _RULE_ON_ROUTE: Final = (
@@ -32,7 +32,7 @@ _RULE_ON_ROUTE: Final = (
     " disable the rule (docs/rules.md), import, and accept it again"
 )
 _TURN: Final = 100
-"""After so many writes the event loop gets a turn."""
+"""The number of writes after which the event loop gets a turn."""
 
 
 class Simulations:

@@ -105,7 +105,7 @@ class StagedSeries:
     fuller_names: dict[str, Affixes] = field(default_factory=dict)
     was_private: bool = False
     retentions: frozenset[int | None] = frozenset()
-    """Those of its exported private samples, as in `SampleRun.keep_days`."""
+    """The retentions of its exported private samples, as in `SampleRun.keep_days`."""
     keep_days: int | None = None
     """The retention that the import asks for, if any."""
 
@@ -452,7 +452,7 @@ def sample_cells(twin: str, series: str, time_us: int, value: Any) -> list[str]:
 
 
 def in_order_of_time(hour: Hour) -> Hour:
-    """Sorts samples. Those of one time keep their order."""
+    """Sorts samples by time. Samples with the same time keep their order."""
     times_us = hour.times_us
     if all(map(le, times_us, times_us[1:], strict=False)):
         return hour
@@ -460,7 +460,7 @@ def in_order_of_time(hour: Hour) -> Hour:
 
 
 def selected(hour: Hour, indexes: list[int]) -> Hour:
-    """Returns the samples at some indexes."""
+    """Returns the samples at `indexes`."""
     return Hour._make([column[index] for index in indexes] for column in hour)
 
 

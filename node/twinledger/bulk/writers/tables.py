@@ -1,4 +1,4 @@
-"""The tables of twins, relationships and samples, for people. They show the plant's own names."""
+"""Builds the exported tables of twins, relationships and samples, with the plant's own names."""
 
 from abc import abstractmethod
 from collections.abc import Iterable, Sequence

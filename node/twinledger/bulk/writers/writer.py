@@ -1,4 +1,4 @@
-"""What the writer of every format is given, and in which order."""
+"""The interface of an export's writer: which calls it gets, and in which order."""
 
 from abc import ABC, abstractmethod
 from collections import Counter

@@ -69,7 +69,7 @@ _ATTRIBUTES: Final = frozenset(
     lastUpdate minInterval maxInterval inputVariables outputVariables inoutputVariables annotations
     """.split()  # noqa: SIM905
 ).union(_UNSTORED)
-"""Those of shells, submodels and elements. BaSyx passes over any other in silence."""
+"""The keys of shells, submodels and elements. BaSyx passes over any other in silence."""
 _UNKNOWN: Final = "attributes that AAS does not define"
 _VALUES: Final = ("value", "min", "max")
 _VERSION_3_0: Final = re.compile(
@@ -186,7 +186,7 @@ class _Environment:
 
 
 def _first(part: Any, *keys: str) -> str:
-    """Returns the first text below some keys in JSON or XML, whatever lists lie between them."""
+    """Returns the first text below `keys` in JSON or XML, whatever lists lie between them."""
     if etree.iselement(part):
         return str(part.findtext("//".join(f"{{*}}{key}" for key in keys), "")).strip()
     if isinstance(part, list):

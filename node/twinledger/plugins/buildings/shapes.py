@@ -25,7 +25,7 @@ class Shapes:
         self._attributes: dict[str, list[tuple[int, bool]]] = {}
 
     def digest(self, *parts: Any) -> str:
-        """Returns the digest of some statements and of all that they refer to."""
+        """Returns the digest of the statements in `parts` and of all that they refer to."""
         return _digest(" ".join([self._unit, *sorted([self._text(part) for part in parts])]))
 
     def _text(self, value: Any) -> str:

@@ -49,7 +49,7 @@ async def check_logs(
 
 
 class _Search:
-    """Looks for some samples of one twin in all private logs, each up to its first such event.
+    """Looks for samples of one twin in all private logs, each up to its first such event.
 
     Attributes:
         staying: The readers that stay, for each period of the twin that loses some.

@@ -46,7 +46,7 @@ async def logs(reads: Reads, member: str = "") -> list[Twin]:
 async def members_with_hidden_logs(
     session: Session, reads: Reads, members: Iterable[str], seen: Iterable[Twin]
 ) -> list[str]:
-    """Returns those of some other members that have none of the `seen` logs, and may hide one."""
+    """Returns the other `members` that have none of the `seen` logs, and may hide one."""
     if session.identity is None:
         return []
     others = sorted({*members} - {session.identity.member, *(twin.owner for twin in seen)})
@@ -82,7 +82,7 @@ def live_bindings(series: PrivateSeries, time_us: int) -> list[SeriesBinding]:
 
 
 def erased_series(private: Iterable[PrivateSeries], samples: Sequence[tuple[str, int]]) -> str:
-    """Returns the name of a series that was erased at one of some series and times; or ""."""
+    """Returns the name of a series that was erased at the time of one of `samples`; or ""."""
     for series in private:
         if any(binding.erased for binding in series.bindings) and any(
             name == series.name and not live_bindings(series, time_us) for name, time_us in samples

@@ -85,7 +85,7 @@ class Batch:
 
     @property
     def partitions(self) -> list[Partition]:
-        """Those that it advances."""
+        """The partitions that the batch advances."""
         return [stretch.partition for stretch in self._stretches.values()]
 
     @property

@@ -1,4 +1,4 @@
-"""The library's clients. They work in threads of their own, and are polled from the event loop.
+"""Wraps the Kafka library's clients, which work in threads and are polled from the event loop.
 
 The member of the group reads nothing, and a reader is in no group. So a slow ledger causes no
 rebalance, and no rebalance or committed offset moves a reader.
@@ -146,7 +146,7 @@ class Cluster:
         return str(answer.cluster_id or "")
 
     async def topics(self, names: Iterable[str]) -> dict[str, Topic]:
-        """Returns those of some topics that exist."""
+        """Returns the topics of `names` that exist."""
         wanted = TopicCollection(sorted({*names}))
         topics = {}
         futures = self._admin.describe_topics(wanted, request_timeout=_TIMEOUT_SECONDS)
@@ -257,7 +257,7 @@ async def _close(consumer: Any) -> None:
 
 
 class Reader:
-    """Reads the committed messages of some partitions, each from an offset on."""
+    """Reads the committed messages of the given partitions, each from an offset on."""
 
     def __init__(self, cluster: Cluster, offsets: Mapping[Partition, int]) -> None:
         self._consumer = cluster.consumer(
@@ -332,7 +332,7 @@ def _headers(record: Any) -> Sequence[tuple[str, bytes | None]]:
 async def messages_in(
     cluster: Cluster, partition: Partition, offsets: range
 ) -> AsyncGenerator[Message]:
-    """Yields the messages that a partition has at some offsets."""
+    """Yields the messages that a partition has at `offsets`."""
     if offsets:
         async with aclosing(Reader(cluster, {partition: offsets.start})) as reader:
             while (event := await reader.next()).offset < offsets.stop:
@@ -394,7 +394,7 @@ class Member:
             await asyncio.sleep(5 * POLL_SECONDS)
 
     async def disputed(self, partitions: Collection[Partition]) -> set[Partition]:
-        """Returns those of some partitions for which another member has other mappings."""
+        """Returns the `partitions` for which another member has other mappings."""
         members = await self._cluster.members() if partitions else []
         topics = {
             topic

@@ -1,4 +1,4 @@
-"""Turns a message into rows. With the same mappings, it always has the same ones in one order."""
+"""Turns a message into rows. The same mappings always give the same rows in the same order."""
 
 import hashlib
 import json

@@ -248,7 +248,7 @@ async def _anchors_before(
 async def _search_back(
     cluster: Cluster, logs: dict[Partition, range], stretches: dict[Partition, range]
 ) -> dict[Partition, Message]:
-    """Returns the last message at or before some offsets of each partition that has one."""
+    """Returns the last message in or before `stretches` of each partition that has one."""
     last: dict[Partition, Message] = {}
     while stretches:
         last |= await _last_messages(cluster, stretches)
@@ -263,7 +263,7 @@ async def _search_back(
 async def _last_messages(
     cluster: Cluster, stretches: dict[Partition, range]
 ) -> dict[Partition, Message]:
-    """Returns the last message at some offsets of each partition that has one there."""
+    """Returns the last message within `stretches` of each partition that has one there."""
     last = {}
     waiting = dict(stretches)
     async with aclosing(

@@ -1,4 +1,4 @@
-"""How far each partition is recorded, and the twin that holds that.
+"""Keeps, in a twin, how far each Kafka partition has been recorded.
 
 A device may not create twins, so all partitions share one. Its version would make the connectors
 reject each other. Instead each position is a property with a random name, its *token*. A move

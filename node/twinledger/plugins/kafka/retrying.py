@@ -28,7 +28,7 @@ _SKIPPED_MAX: Final = 20_000
 
 
 class _Originals:
-    """Reads the messages of letters without a copy. Those of one bundle ascend."""
+    """Reads the messages of letters without a copy. The offsets in one bundle ascend."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster

@@ -47,9 +47,9 @@ _PAUSE_SECONDS_MAX: Final = 10.0
 _REVIEW_SECONDS: Final = 15.0
 _QUIET_SECONDS: Final = 600.0
 _OUTDATED_MAX: Final = 8
-"""So many fresh starts in a row are no longer explained by a rebalance."""
+"""The number of fresh starts in a row that a rebalance no longer explains."""
 _SLICE: Final = 1000
-"""After so many messages, other tasks get a turn."""
+"""The number of messages after which other tasks get a turn."""
 _OF_SETTINGS: Final = (Code.KAFKA_REFUSED, Code.CONFIG_INVALID, Code.POSITION_UNUSABLE)
 _DISPUTED: Final = LedgerError(
     Code.READINGS_DELAYED,
@@ -344,7 +344,7 @@ class _Connection:
 
 
 def _fill(batch: Batch, reader: Reader) -> bool:
-    """Adds some of what has arrived, and returns whether more may wait."""
+    """Adds at most `_SLICE` of the arrived messages, and returns whether more may wait."""
     for _ in range(_SLICE):
         if batch.is_full or (event := reader.take()) is None:
             return batch.is_full

@@ -56,7 +56,7 @@ _REMEMBERED: Final = 30_000
 """For how many messages a packet id stays known. That must be fewer than the 65,535 after which
 ids return, and more than a broker leaves unacknowledged: Mosquitto 2.0 exceeds `WINDOW`."""
 _OPENING: Final = 100
-"""After so many new messages of a connection, the broker's redeliveries are over."""
+"""The number of new messages on a connection after which the broker's redeliveries are over."""
 _CONFIRM_SECONDS: Final = 0.2
 _PUT_ITEMS: Final = 5000
 """Messages with lists are stored in parts of about this many readings."""
@@ -319,7 +319,7 @@ class Intake:
         self._problems.report("the broker", LedgerError(Code.MESSAGE_FLOOD, detail))
 
     def _report(self, topic: str, error: LedgerError) -> None:
-        """Names only some topics for each code, so that endless topics hide no other problem."""
+        """Reports a problem. Few topics are named per code, so that they hide no other problem."""
         subjects = self._named.setdefault(error.code, set())
         subject = _subject(topic)
         if len(subjects) < _TOPICS_NAMED_MAX:

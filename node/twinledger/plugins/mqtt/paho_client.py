@@ -27,7 +27,7 @@ class Client(paho.Client):
     Attributes:
         pings: How many have been sent, also to keep the connection alive.
         on_pong: Is called for the answer to each.
-        subscription_ids: Those of the message that is being handed to `on_message`.
+        subscription_ids: The subscription ids of the message that is being handed to `on_message`.
     """
 
     pings = 0

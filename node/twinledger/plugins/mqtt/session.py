@@ -141,7 +141,7 @@ class Session:
 
     @property
     def is_full(self) -> bool:
-        """Whether so many messages wait that no more are read."""
+        """Whether the queue of waiting messages is full, so that no more are read."""
         return len(self._inbox) >= WINDOW or self._inbox_bytes >= _INBOX_BYTES_MAX
 
     @property

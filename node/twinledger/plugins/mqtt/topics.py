@@ -63,12 +63,12 @@ def fill(template: str, parts: Mapping[str, str]) -> str:
 
 
 def can_give(template: str, text: str) -> bool:
-    """Returns whether `fill` gives a text for some parts."""
+    """Returns whether `fill` can give `text` from `template`, with any parts."""
     return fnmatchcase(text, _PART.sub("*", glob.escape(template)))
 
 
 def overlap(first: str, second: str) -> bool:
-    """Returns whether some topic matches both filters."""
+    """Returns whether there is a topic that matches both filters."""
     for level, other in zip(_levels(first), _levels(second), strict=False):
         if "#" in (level, other):
             return True

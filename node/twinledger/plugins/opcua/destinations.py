@@ -1,4 +1,4 @@
-"""Asks the ledger what the outbox cannot know about the destination of a variable.
+"""Asks the ledger about the series or property into which a variable is recorded.
 
 A new outbox has no positions, so the ledger's latest values stand for them. And only the ledger
 says whether a destination takes values in another unit than before: its model converts them, or
@@ -154,7 +154,7 @@ async def _was_withdrawn(ledger: Ledger, twin: Twin, series: str) -> bool:
 
 
 async def look_up(ledger: Ledger, variables: Iterable[Variable]) -> list[Destination]:
-    """Returns the destinations of some variables. It reads each twin once."""
+    """Returns the destinations of `variables`. It reads each twin once."""
     destinations = [*map(Destination, variables)]
     by_twin = defaultdict[str, list[Destination]](list)
     for destination in destinations:

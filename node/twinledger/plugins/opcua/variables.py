@@ -147,7 +147,11 @@ class Variable:
         return {_START + self.subject: now_us}
 
     def count_wait(self, lead_us: int) -> None:
-        """Makes the time since its first start an outage. `lead_us` is the server's clock's."""
+        """Counts the time since the variable's first start as an outage, if no value is stored yet.
+
+        Args:
+            lead_us: How far the server's clock is ahead of this machine's.
+        """
         if self.started_us and not self.latest_us:
             self.bad_us = self.started_us + min(lead_us, 0)
             self.server_us = self.started_us + lead_us

@@ -53,7 +53,7 @@ async def plan_attachment(
     asked: tuple[str, ...],
     seconds: float | None,
 ) -> Attachment | None:
-    """Plans a file for some readers. Without any, warns if an attached one becomes outdated.
+    """Plans the attachment for the readers in `asked`. With none, warns if one becomes outdated.
 
     Raises:
         LedgerError: BAD_SUBJECT, BAD_READERS.

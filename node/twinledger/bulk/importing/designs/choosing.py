@@ -34,7 +34,7 @@ from twinledger.core.ledger.untrusted import printable
 Link: TypeAlias = tuple[str, str, str]
 """A relationship's source, name and target."""
 Lookup: TypeAlias = Callable[[Collection[str]], Awaitable[None]]
-"""Adds some twins, if they exist, to those that the import has read whole."""
+"""Reads the given twins completely, if they exist, and adds them to the import's known twins."""
 
 _CANDIDATES_MAX: Final = 20
 _VERSION: Final = re.compile(

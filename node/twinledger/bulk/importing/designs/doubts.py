@@ -1,4 +1,4 @@
-"""Stops a revision whose file may be older than its design, or may have lost a part."""
+"""Stops the import of a building model whose file looks outdated or incomplete."""
 
 from collections import Counter
 from collections.abc import Hashable, Iterator

@@ -1,4 +1,4 @@
-"""The twin of a design, and the marks on its elements.
+"""Reads and writes a design's twin, which lists its elements, and the marks on those elements.
 
 Its index of elements only grows, in parts that are named by their content, and is written before
 any element. So neither an interruption nor two imports at once can leave an element out of it.
@@ -28,7 +28,7 @@ _PART_CHARACTERS: Final = 16_000
 
 
 def digest(texts: Iterable[str], length: int) -> str:
-    """Returns some hexadecimal digits that stand for the texts."""
+    """Returns the first `length` hexadecimal digits of a hash of the texts."""
     return sha256(" ".join(texts).encode()).hexdigest()[:length]
 
 
@@ -61,7 +61,7 @@ class DesignIndex:
         relationships: The names of the relationships in them.
         size: The number of elements in its latest file.
         file: That file's name.
-        digests: Those of its last files; the latest comes last.
+        digests: The digests of its last files; the latest comes last.
         exported: The time that the latest file states, if any.
         shared: The elements of other designs that the latest file has.
         member: The owner of its twin.

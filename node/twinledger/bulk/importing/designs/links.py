@@ -33,7 +33,7 @@ class Links:
 
     Attributes:
         targets: The twin to which each relationship of the file leads: its target, or a group.
-        added: Those that the ledger lacks, by target and name.
+        added: The relationships that the ledger lacks, by target and name.
         removed: The stored ones that the file no longer has.
         groups: The groups that are in use, by id.
     """
@@ -91,7 +91,7 @@ def _is_group(link: Link) -> bool:
 
 
 def stored_links(existing: Mapping[str, TwinSummary], sources: Collection[str]) -> Iterator[Link]:
-    """Yields the relationships that the ledger has from some twins."""
+    """Yields the ledger's relationships that start at the twins in `sources`."""
     for twin in filter(None, (whole(existing.get(source)) for source in sources)):
         yield from (
             (twin.id, relationship.name, relationship.target_id)

@@ -86,7 +86,7 @@ class Ownership:
         return is_free or is_given_up or owner in ("", design.id)
 
     async def _holders(self, elements: set[str]) -> dict[str, DesignIndex]:
-        """Returns for some elements another design whose latest file has them."""
+        """Maps each of `elements` to another design whose latest file has it, if there is one."""
         holders = dict[str, DesignIndex]()
         reads = self.client.reads
         for design_id in await design_ids(reads) if elements else ():

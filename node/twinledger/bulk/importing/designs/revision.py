@@ -1,4 +1,8 @@
-"""One file beside its design, and the writes that do not come from the file's own entries."""
+"""Holds how a building model's file differs from its stored design, and plans the bookkeeping.
+
+The bookkeeping is what no entry of the file states: the design's own twin, and what becomes of the
+elements and relationships that the file lacks.
+"""
 
 from dataclasses import dataclass
 
@@ -18,15 +22,15 @@ from twinledger.client.sending.packing import Cost
 
 @dataclass(frozen=True, slots=True)
 class Revision:
-    """One file beside its design.
+    """The differences between a building model's file and the design that it revises.
 
     Attributes:
         own: The file's elements that this design may change.
-        shared: Those that belong to other designs, as the index is to list them.
+        shared: The elements that belong to other designs, as the index is to list them.
         removed: The design's elements that the file lacks, and that are to be marked so.
-        kept: Those that it lacks as well, each with another design that has it.
-        heirs: Those of the kept ones that pass to that design.
-        unsure: Those that it lacks, and that a design hidden from the importer may have.
+        kept: The design's elements that the file lacks, each with another design that has it.
+        heirs: The kept elements that pass to that other design.
+        unsure: The elements that the file lacks, and that a hidden design may have.
     """
 
     file: DesignFile

@@ -51,7 +51,7 @@ def creation(twin_id: str, model: str, values: Iterable[tuple[Key, Any]] = ()) -
 
 
 def plain_creation(twin_id: str, model: str, reported: Mapping[str, Any]) -> Operation:
-    """Does the same with reported values."""
+    """Returns the operation that creates a twin with reported values only."""
     return creation(
         twin_id, model, (((Section.REPORTED, k), value) for k, value in reported.items())
     )

@@ -29,7 +29,7 @@ from twinledger.core.ledger.untrusted import excerpt
 from twinledger.v1.operation_pb2 import Unrelate
 
 HUBS_MAX: Final = 20
-"""For so many existing targets, those that gain the most, the incoming relationships are read."""
+"""The number of existing targets, those that gain most, whose incoming relationships are read."""
 _LENGTHS_BYTES: Final = 1
 """Long ids take longer lengths than those of one letter."""
 _RAISE: Final = "a vote can raise max_relationships"

@@ -242,7 +242,7 @@ class TwinComparison:
     def _updates(
         self, twin_id: str, twin: Twin | None, items: list[tuple[Key, Any]], entry: TwinEntry
     ) -> Iterator[Write]:
-        """Yields the operations that set some values, each small enough for a transaction."""
+        """Yields the operations that set `items`, each small enough for a transaction."""
         if not items:
             return
         operation = Operation()

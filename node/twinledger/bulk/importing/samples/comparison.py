@@ -348,7 +348,7 @@ class SampleComparison:
         return selected(hour, fitting)
 
     async def _new(self, series: StagedSeries, hours: list[Hour]) -> list[Hour]:
-        """Returns the samples of some hours that are to be recorded."""
+        """Returns the samples of `hours` that are to be recorded."""
         if hours and (private := self._private_of(series)) and private.is_bound(series):
             return await self._new_private(private, series, hours)
         totals = await self._recorded.totals(series, hours)

@@ -1,4 +1,4 @@
-"""The lines of a plan by which its user checks the names, units and first values of the series."""
+"""Words the plan's lines that show the name, unit and first value of each series for checking."""
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

@@ -40,11 +40,11 @@ _LISTED_MAX: Final = 8
 
 
 class Held(NamedTuple):
-    """The samples of a series in some hours.
+    """The ledger's samples of a private series, in the hours of an import.
 
     Attributes:
         by_hour: Its samples, by the start of their hour.
-        former: Those that corrections have taken out.
+        former: The samples that corrections have taken out.
         unseen: The periods that may have further samples.
     """
 
@@ -188,7 +188,7 @@ class PrivatePlan:
         return series.path in self._with_samples[twin.id]
 
     async def held(self, series: StagedSeries, hours: list[Hour]) -> Held:
-        """Reads a bound series in the span of some sorted hours."""
+        """Reads a bound series in the span of `hours`, which are sorted."""
         span = range(hours[0].times_us[0], hours[-1].times_us[-1] + 1)
         reader = SeriesReader(self._writer.session, self._writer.reads, series.twin_id, series.path)
         start_time = Timestamp(span.start)

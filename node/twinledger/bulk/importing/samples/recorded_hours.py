@@ -36,7 +36,7 @@ from twinledger.core.twins.series.totals import chain_samples
 Recorded: TypeAlias = Sequence[tuple[int, Any]]
 
 _WINDOW_SAMPLES: Final = 100_000
-"""About so many samples are compared at a time."""
+"""The approximate number of samples that are compared at a time."""
 
 
 class RecordedHours:
@@ -71,7 +71,7 @@ class RecordedHours:
         return recorded | await self._fetched(series, differing, totals)
 
     async def former(self, series: StagedSeries, totals: dict[int, Totals]) -> FormerSamples:
-        """Returns the samples that corrections have taken out of some hours."""
+        """Returns the samples that corrections have taken out of the hours in `totals`."""
         hours = {(series.path, start): hour for start, hour in totals.items() if hour.revisions}
         corrections = await corrections_of_hours(self._reads, series.twin_id, hours)
         return self._comparison.staging.former(chain.from_iterable(corrections.values()))
@@ -107,7 +107,7 @@ class RecordedHours:
     async def _fetched(
         self, series: StagedSeries, starts: list[int], totals: dict[int, Totals]
     ) -> dict[int, Recorded | None]:
-        """Returns the recorded samples of some hours; None for an hour whose blocks are pruned."""
+        """Returns the recorded samples of the hours at `starts`; None where blocks are pruned."""
         if not starts:
             return {}
         hours = {(series.path, start): totals[start] for start in starts}

@@ -69,7 +69,7 @@ def samples_of(event: Event) -> list[str]:
 
 
 def events_in(values: Iterable[Any]) -> Iterator[Event | None]:
-    """Yields the events of some samples; None for each that is incomplete or no event."""
+    """Yields the events in a log's `values`; None for each that is incomplete or no event."""
     parts = defaultdict[str, dict[int, str]](dict)
     for value in values:
         if isinstance(value, str) and (part := _PART.fullmatch(value)):

@@ -48,7 +48,7 @@ class Event:
         digest: It is the same for one event from two systems, and for its error declaration.
         step: Its `bizStep` in the short form; empty if it has none. Likewise the next three.
         objects: Its single things: the EPCs, children or outputs.
-        classes: Likewise its lots and products, each with its quantity and unit; or None and "".
+        classes: Its lots and products, each with its quantity and unit; or None and "".
         inputs: The things and classes that a transformation consumes.
     """
 

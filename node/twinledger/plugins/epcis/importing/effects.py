@@ -42,9 +42,9 @@ class Effects:
 
     Attributes:
         stated: By twin, the facts of the files' events that count.
-        withdrawn: Likewise those of the events that the files declare wrong.
+        withdrawn: By twin, the facts of the events that the files declare wrong.
         begun: The relationships that the import stages.
-        ended: Those that it removes.
+        ended: The relationships that the import removes.
         outcomes: The state that follows from the facts.
         private_paths: The names of the private properties that the events state. They stay.
     """

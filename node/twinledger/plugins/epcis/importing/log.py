@@ -78,7 +78,7 @@ class Log:
         self._declared: set[tuple[int, str]] = set()
 
     async def read(self, client: Client, times_us: Sequence[int]) -> None:
-        """Reads the series that this identity may read, around some sorted times; or PRUNED."""
+        """Reads the series that this identity may read, around the sorted times; or PRUNED."""
         for twin in await logs(client.reads, self.member):
             if not is_genuine(twin):
                 text = f"another member has written into {twin.id}, so its events do not count."

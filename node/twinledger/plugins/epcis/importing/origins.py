@@ -1,4 +1,4 @@
-"""Reads who recorded samples. That is the word of the own member's node, or else proven."""
+"""Finds out who recorded samples, from the own member's node or else from proofs."""
 
 from collections.abc import AsyncIterator
 from contextlib import aclosing, suppress
@@ -89,7 +89,7 @@ class Origins:
     async def history(
         self, twin_id: str, versions: range = _ALL_VERSIONS
     ) -> AsyncIterator[TwinUpdate]:
-        """Yields some of a twin's updates.
+        """Yields a twin's updates in the range `versions`.
 
         A proof omits each whose transaction touches a hidden twin, such as another member's log.
         """

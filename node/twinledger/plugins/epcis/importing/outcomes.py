@@ -42,7 +42,7 @@ _OBEYED: Final = (
 
 
 class _Links:
-    """The relationships that follow from some of each twin's facts."""
+    """The relationships that follow from a selection of each twin's facts."""
 
     def __init__(self, facts: Callable[[Thing], Iterable[Fact]]) -> None:
         self._facts = facts
@@ -226,7 +226,7 @@ class _Property:
         return self._stored is not None and identity(self._stored.value) == identity(value)
 
     def value(self, ordered: _Values, writers: Writers) -> Any:
-        """Returns the value that it has after some facts."""
+        """Returns the property's value after the facts in `ordered`."""
         stored = self._stored
         is_given = any(self.has(value) for value, _ in (*ordered, *self.undone))
         if self.undone and (stored is None or is_given):

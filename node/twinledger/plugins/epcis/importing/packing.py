@@ -9,7 +9,7 @@ from twinledger.plugins.epcis.importing.effects import Effects
 from twinledger.plugins.epcis.importing.things import Things
 
 PARTS_MAX: Final = 160
-"""About so many fit one approval."""
+"""The approximate number of parts that fit one approval."""
 
 
 class Packing:
@@ -23,7 +23,7 @@ class Packing:
                 self._added[source].append(target)
 
     async def read(self, twin_ids: Iterable[str]) -> None:
-        """Reads the parts of some twins, but not many more than a hand-over takes."""
+        """Reads the parts of the given twins, but not many more than a hand-over takes."""
         level = {*twin_ids}
         met = set[str]()
         while level:
@@ -61,12 +61,12 @@ class Packing:
         return twin_ids[1:]
 
     def outermost(self, twin_ids: Sequence[str]) -> list[str]:
-        """Returns those of some twins that are inside none of the others."""
+        """Returns the twins of `twin_ids` that are inside none of the others."""
         inner = {part for twin_id in twin_ids for part in self.parts(twin_id)}
         return [twin_id for twin_id in twin_ids if twin_id not in inner] or [*twin_ids[:1]]
 
     async def has_changed(self, twin_ids: Iterable[str], time_us: int) -> bool:
-        """Returns whether an event after a time has packed or unpacked one of some twins."""
+        """Returns whether an event after `time_us` has packed or unpacked one of `twin_ids`."""
         outcomes = self._effects.outcomes
         for thing in (self._things[twin_id] for twin_id in twin_ids if twin_id in self._things):
             for fact in outcomes.facts(thing):

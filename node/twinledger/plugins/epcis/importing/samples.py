@@ -26,7 +26,7 @@ _TOO_MANY: Final = f"readings of events whose objects would get over {_COPIES_MA
 def readings_of(
     entries: Iterable[Entry], on_repeat: Callable[[Position], None] = lambda _: None
 ) -> tuple[Readings, Counter[str]]:
-    """Returns the readings of some events, and the losses."""
+    """Returns the readings of the events in `entries`, and the losses."""
     readings: Readings = {}
     losses = Counter[str]()
     for entry in entries:
@@ -88,7 +88,7 @@ class SampleStager:
     async def add_readings(
         self, things: Things, readings: Readings, leaving: Mapping[tuple[str, str], list[Sample]]
     ) -> None:
-        """Stages readings. Those that are `leaving` by a withdrawal conflict with none of them."""
+        """Stages readings. The samples in `leaving` are withdrawn, so they cause no conflict."""
         units: dict[str, str] = {}
         for key, own in readings.items():
             thing = things[key[0]]

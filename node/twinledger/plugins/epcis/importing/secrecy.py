@@ -1,4 +1,4 @@
-"""An event holds its readings. So the log must show no more than the twins' series do."""
+"""Keeps the log of events from revealing readings that the twins' own series keep private."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
@@ -21,7 +21,7 @@ _NAME_READERS: Final = "Name the events' readers with --for"
 
 
 def erased_sample(things: Things, entry: Entry, facts: Iterable[tuple[str, Fact]]) -> str:
-    """Names a series from which an event's reading, or one of some facts, was erased; or ""."""
+    """Names a series from which an event's reading, or one of `facts`, was erased; or ""."""
     readings = [reading[:2] for reading in entry.sensed.readings]
     stated = [(twin_id, readings) for twin_id in entry.sensed.twin_ids]
     for twin_id, fact in facts:

@@ -1,4 +1,4 @@
-"""The order of the work: the log, then state, samples and withdrawals, and last the hand-overs.
+"""Runs an EPCIS import: the log, then state, samples and withdrawals, and last the hand-overs.
 
 Answers to offers and withdrawals are sent before all else, and offers after it. So a run that was
 interrupted has never logged an error declaration whose effects still stand.

@@ -36,7 +36,7 @@ class Thing:
         model: Its registered model, if it has one.
         recorded: Its facts in the ledger.
         obstacle: Why it takes nothing, as a loss for the plan; else empty.
-        fact_obstacle: Likewise why it takes no facts, without which it gets no state.
+        fact_obstacle: Why it takes no facts, without which it gets no state; else empty.
     """
 
     id: str
@@ -83,7 +83,7 @@ class Things(dict[str, Thing]):
         return self.new_model or label_of(twin_id)
 
     async def read(self, twin_ids: Collection[str], with_facts: Collection[str]) -> None:
-        """Adds those of some twins that it lacks, and the facts of those in `with_facts`."""
+        """Reads the twins of `twin_ids` that are not read yet, and the facts of `with_facts`."""
         ids = {twin_id for twin_id in twin_ids if twin_id not in self}
         twins = await existing_twins(self._client.reads, ids, ids, lambda _: None)
         models = {self.new_model, *(summary.model for summary in twins.values())}

@@ -35,9 +35,9 @@ class Writers:
     """The origins of one twin's facts, and the rights of their writers.
 
     Attributes:
-        origins: Those of its facts. A pruned fact, or a correction's, has none.
+        origins: The origins of its facts. A pruned fact, or a correction's, has none.
         doubted: The facts of which nothing shows that their writer had the right.
-        lacking: Those of them whose writer is known to lack it.
+        lacking: The doubted facts whose writer is known to lack the right.
     """
 
     def __init__(self, facts: Iterable[Fact] = ()) -> None:
@@ -146,7 +146,7 @@ class Writers:
                 self.doubted.add(fact)
 
     def _note(self, samples: Iterable[Recorded]) -> None:
-        """Notes the origins of some facts, and trusts those whose writer has shown its right.
+        """Notes the origins of recorded facts, and trusts those whose writer has shown its right.
 
         An import makes a change and then records its fact. That shows a right that has ended.
         """
@@ -200,7 +200,7 @@ class Vouching:
                 new[twin_id].lacking.discard(fact)
 
     async def _logged(self, member: str, times_us: list[int]) -> set[tuple[str, Fact]]:
-        """Returns the facts of those valid events of some times that are a member's word."""
+        """Returns the facts of the valid events at `times_us` that are a member's own word."""
         log = Log(member, self._origins)
         events = log.events.values() if await log.consult(self._client, times_us) else ()
         valid = [event for event in events if not log.voids(event) and await log.is_word(event)]

@@ -70,7 +70,7 @@ class Withdrawals:
         self.leaving: defaultdict[tuple[str, str], list[Sample]] = defaultdict(list)
 
     async def add_facts(self, things: Things, wrong: Mapping[str, Mapping[Fact, Position]]) -> None:
-        """Notes those of some facts that the ledger has."""
+        """Notes the facts in `wrong` that the ledger has."""
         for twin_id in sorted(wrong.keys() & things.keys()):
             own = wrong[twin_id]
             recorded = [fact for fact in things[twin_id].recorded if fact in own]
@@ -85,7 +85,7 @@ class Withdrawals:
     async def add_readings(
         self, client: Client, things: Things, wrong: Readings, kept: Readings, void: _Keys
     ) -> None:
-        """Notes those of some readings that the ledger has, unless another event states them.
+        """Notes the readings in `wrong` that the ledger has, unless another event states them.
 
         `kept` has the readings of the files' other events, and `void` the keys of the wrong ones.
         """
@@ -162,7 +162,7 @@ class Withdrawals:
 async def _upheld(
     client: Client, member: str, due: Readings, void: _Keys
 ) -> dict[tuple[str, Reading], str]:
-    """Returns those of some readings that a valid event states, each with the event's member.
+    """Returns the readings in `due` that a valid event states, each with the event's member.
 
     An event may have any time, so whole logs are read: the importer's, and of those who had a twin.
     """
@@ -225,7 +225,7 @@ def _stored(thing: Thing, reading: Reading) -> Sample:
 async def _history(
     client: Client, key: tuple[str, str], readings: Iterable[Reading]
 ) -> tuple[set[Sample], set[tuple[str, int]]]:
-    """Returns the numbers around some readings, and the reason and time of each correction."""
+    """Returns the numbers around `readings`, and the reason and time of each correction."""
     if not (times_us := [reading.time_us for reading in readings]):
         return set(), set()
     span = range(min(times_us), max(times_us) + 1)

@@ -1,4 +1,4 @@
-"""One Patient, Device or Observation, and the names by which others refer to it.
+"""Checks a Patient, Device or Observation, and finds the names by which others refer to it.
 
 A *name* is `Patient/7`, `Patient?identifier=SYSTEM|VALUE` or a `urn:`. Names are personal data.
 A fault raises ValueError, whose arguments are the cause and perhaps the detail of a refusal.
@@ -62,7 +62,7 @@ class Resource:
         name: The name that all its versions share. See `_name`.
         aliases: The other names that refer to a Patient or a Device.
         subject: Whom it is about; None if that is no Patient or Device.
-        results: Those of an Observation and of its components.
+        results: The results of an Observation and of its components.
         mentions: The names by which it refers to people, other than an Observation's subject.
         links: Of a Patient, those that are the same person; of a Device, those of its patient.
     """

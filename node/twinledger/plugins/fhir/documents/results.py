@@ -43,7 +43,7 @@ class Measure(NamedTuple):
 
     Attributes:
         code: The codes as SYSTEM|CODE: those of LOINC, or else all, or else the text.
-        panel: Likewise for the Observation, if the result is a component.
+        panel: The codes of the Observation, in the same form, if the result is a component.
         unit: The code of UCUM, or else SYSTEM|CODE, or else the text in quotes. It may be empty.
         time: `day` if only the day is known; else empty.
     """

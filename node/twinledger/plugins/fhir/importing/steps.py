@@ -61,7 +61,7 @@ _WITHOUT_NARRATIVES: Final = (
     " --share-narratives keeps those"
 )
 _TURN: Final = 1_000
-"""After so many resources the event loop gets a turn."""
+"""The number of resources after which the event loop gets a turn."""
 
 
 class FhirImport(Standard):

@@ -94,7 +94,7 @@ async def destroy_leftovers(
     copies: int,
     seconds: float | None,
 ) -> TransactionReceipt | None:
-    """Destroys the `Dossier.leftovers` of some Observations, and the legends that only they had.
+    """Destroys the `Dossier.leftovers` of the named Observations, and legends that only they had.
 
     It comes after the corrections, which need those versions to find their samples. The files go
     last, since they tell a repeated import what is left to do.

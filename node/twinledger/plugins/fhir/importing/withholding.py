@@ -70,7 +70,7 @@ class Withholding(NamedTuple):
 
 
 def label_refusal(labels: Sequence[str]) -> str:
-    """Returns the cause for a resource that some security labels keep back."""
+    """Returns the cause for a resource that the security `labels` keep back."""
     listed = labels[:_LISTED_MAX]
     options = " ".join(f"--share-label {label}" for label in listed)
     return advising(

@@ -157,7 +157,7 @@ class Dossier:
     def leftovers(
         self, names: Iterable[str], patients_of: Callable[[Resource], set[str]]
     ) -> list[Version]:
-        """Returns the versions of some Observations that hold another patient's data.
+        """Returns the versions of the named Observations that hold another patient's data.
 
         Either the Observation has moved away, or its newest version no longer names that patient.
         """
@@ -174,7 +174,7 @@ class Dossier:
         return leftovers
 
     def destroy(self, leftovers: Collection[Version]) -> set[Measure]:
-        """Discards the files that have some versions, and adds their other lines again.
+        """Discards the files that have the `leftovers`, and adds their other lines again.
 
         Returns the tests of which no version is left.
         """
@@ -192,7 +192,7 @@ class Dossier:
 
 
 def measures_of(versions: Iterable[Version]) -> set[Measure]:
-    """Returns the tests of which some versions have samples."""
+    """Returns the tests of which `versions` have samples."""
     results = (
         result for version in versions if version.resource for result in version.resource.results
     )

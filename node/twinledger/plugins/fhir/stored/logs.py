@@ -1,4 +1,4 @@
-"""A log: lines of JSON in the numbered, compressed private files of one folder of a twin.
+"""Reads and appends to a log: lines of JSON in the numbered, compressed private files of a twin.
 
 An import adds lines to the last file until that is full. So it rewrites little, and the limit on a
 twin's files is far away. Nobody can erase a part of a file, so to destroy lines it adds the others
@@ -79,7 +79,7 @@ class Log:
         return lines
 
     def discard(self, paths: Iterable[str]) -> None:
-        """Notes that some files are to be erased. None of them gets a line."""
+        """Notes that the files at `paths` are to be erased. None of them gets a line."""
         self.discarded = sorted(paths)
         if self._path(self.number) in self.discarded:
             self.number = self.number + 1

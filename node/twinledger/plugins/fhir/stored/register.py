@@ -119,7 +119,7 @@ class Register:
         return f"results/r{self._pseudonym(12, 'series', twin_id, *measure)}"
 
     def twins_with(self, name: str) -> tuple[str, ...]:
-        """Returns the twins that have had a resource of some name or alias."""
+        """Returns the twins that have had a resource with `name` as its name or alias."""
         return self._twins.get(self._pseudonym(24, "name", name), ())
 
     def patients_of(self, resource: Resource) -> set[str]:

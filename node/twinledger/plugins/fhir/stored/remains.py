@@ -57,13 +57,13 @@ class Search:
         self._remains = defaultdict[wording.Kind, set[tuple[str, str]]](set)
         """By kind, each twin with the name to erase there."""
         self._obstacles = defaultdict[wording.Kind, set[tuple[str, str]]](set)
-        """Likewise for those that must go first."""
+        """By kind, each twin with a name that must be erased there first."""
         self._unread: list[str] = []
         self._may_be_awaited = False
         """Whether another patient's erasure may wait for this one, which then must not wait."""
 
     async def run(self, twin: Twin, folders: Sequence[str]) -> None:
-        """Searches the other twins for the erasure of some folders of one."""
+        """Searches the other twins for what they would keep once `folders` of `twin` are erased."""
         try:
             own = await self._dossier(twin, FOLDERS)
             names = _names_of(own) if is_patient(twin.id) else set()
@@ -343,6 +343,6 @@ def _source_of(twin_id: str) -> str:
 
 
 def _twins_named(register: Register, names: set[str]) -> set[str]:
-    """Returns the twins that some names lead to. They need not exist."""
+    """Returns the twins that `names` lead to. They need not exist."""
     twin_ids = {register.twin_of(name) for name in names if name.startswith(PATIENT)}
     return twin_ids | {twin_id for name in names for twin_id in register.twins_with(name)}

@@ -9,7 +9,7 @@ _LISTED_MAX: Final = 8
 
 
 class Kind(NamedTuple):
-    """A kind of remainder: a sentence about some twins, and one about a command."""
+    """A kind of remainder: a sentence about the twins that keep it, and one about a command."""
 
     fact: str
     remedy: str
@@ -51,7 +51,7 @@ CORRECTED: Final = MOVED._replace(
 
 
 def sentences(kind: Kind, names: Collection[tuple[str, str]]) -> tuple[str, str]:
-    """Returns what some twins keep, and how to erase the name that comes with each."""
+    """Returns what the twins in `names` keep, and how to erase the name that comes with each."""
     steps = _listed([erasure_step(*name) for name in names])
     return kind.fact.format(_listed({twin_id for twin_id, _ in names})), kind.remedy.format(steps)
 
@@ -62,7 +62,7 @@ def erasure_step(twin_id: str, name: str) -> str:
 
 
 def unread_sentence(names: Collection[str]) -> str:
-    """Returns the warning that a search could not read some twins or keys."""
+    """Returns the warning that a search could not read the named twins or keys."""
     return (
         "other twins may have data of this one, since this could not be read: "
         f"{_listed(names)}. Have a reader search an export for its FHIR id."
