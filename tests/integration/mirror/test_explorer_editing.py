@@ -579,7 +579,7 @@ def test_a_building_model_is_imported_and_an_older_export_needs_a_decision(ana, 
     main = ana.page.locator("main")
     for walls, day in (("abc", "02"), ("ab", "01")):
         ana.open("/import")
-        expect(main).to_contain_text("IFC, Brick, EPCIS, FHIR")
+        expect(main).to_contain_text("Brick, Ditto, EPCIS, FHIR, IFC")
         values = {each: {"Width": 200} for each in walls}
         text = ifc_text(tmp_path.name, values, exported=f"2026-05-{day}T10:00:00")
         plan_of(ana, tmp_path / "porch.ifc", text)
