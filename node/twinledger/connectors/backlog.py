@@ -90,12 +90,14 @@ class Backlog:
         if oldest:
             self._line_up(waiting)
         # A property that came after the line was formed waits for its twin's turn, which is next.
-        self._line = deque(sorted(self._line, key=lambda it: twin_of(it[0]) not in self._paced))
-        held = self._paced.intersection(twin_of(it[0]) for it in self._line)
+        self._line = deque(sorted(self._line, key=lambda turn: twin_of(turn[0]) not in self._paced))
+        held = self._paced.intersection(twin_of(turn[0]) for turn in self._line)
         paced = hurried | (self._paced - held)
-        rows = self._of_paced([it for it in waiting if twin_of(it) in paced], due_id)
+        rows = self._of_paced([subject for subject in waiting if twin_of(subject) in paced], due_id)
         rows += self._of_line(max(_ROUND_ROWS_MAX - len(rows), _ROUND_ROWS_MAX // 2), paused)
-        others = (it for it in self._turns.recorded if not it.startswith(Kind.SAMPLE))
+        others = (
+            subject for subject in self._turns.recorded if not subject.startswith(Kind.SAMPLE)
+        )
         urgent = [
             other
             for other in others
@@ -107,9 +109,11 @@ class Backlog:
     def put_back(self, twin_ids: set[str], *, is_flood: bool) -> None:
         """Keeps the places of new twins that a round has not tried; in a flood, of no new twin."""
         if is_flood:
-            self._line = deque(it for it in self._line if it[0] in self._turns.recorded)
+            self._line = deque(turn for turn in self._line if turn[0] in self._turns.recorded)
         else:
-            self._line.extendleft(it for it in self._taken[::-1] if twin_of(it[0]) in twin_ids)
+            self._line.extendleft(
+                turn for turn in self._taken[::-1] if twin_of(turn[0]) in twin_ids
+            )
 
     def _waiting(self, paused: set[str]) -> list[str]:
         """Returns the subjects that may have rows: first the known, then by their oldest row."""
@@ -117,8 +121,10 @@ class Backlog:
         listed = self._store.subjects(SUBJECTS_MAX)
         if len(listed) == SUBJECTS_MAX:  # invented subjects must not crowd out the known ones
             listed += known
-        waiting = dict.fromkeys(it for it in [*self._oldest, *listed] if it not in paused)
-        return [*dict.fromkeys([*(it for it in known if it in waiting), *waiting])]
+        waiting = dict.fromkeys(
+            subject for subject in [*self._oldest, *listed] if subject not in paused
+        )
+        return [*dict.fromkeys([*(subject for subject in known if subject in waiting), *waiting])]
 
     def _pace(self, subjects: Iterable[str], needs: Needs | None) -> set[str]:
         """Notes the twins that stay paced, and returns those that must be in this round."""
@@ -175,14 +181,16 @@ class Backlog:
         arrivals = self._store.between(first_id, last_id, _ROUND_BYTES_MAX)
         known = [subject for subject in subjects if subject in self._turns.recorded]
         rows = [row for row in arrivals if row.subject in chosen] + self._shares(known, due_id)
-        leading = {it for it in known if it.startswith(Kind.SAMPLE)}
+        leading = {subject for subject in known if subject.startswith(Kind.SAMPLE)}
         return self._in_step(self._without_overtaking(in_order(rows), known), leading, due_id)
 
     def _without_overtaking(self, rows: list[Row], known: Iterable[str]) -> list[Row]:
         """Ends a compared twin's rows at its first that stays. Else slow subjects run ahead."""
         twin_ids = set(map(twin_of, self._compared))
         sent = {row.subject: row.id for row in rows}
-        last_ids = {it: sent.get(it, 0) for it in known if twin_of(it) in twin_ids}
+        last_ids = {
+            subject: sent.get(subject, 0) for subject in known if twin_of(subject) in twin_ids
+        }
         ends = {row.twin: row.id for row in in_order(self._store.following(last_ids))[::-1]}
         return [row for row in rows if row.id < ends.get(row.twin, math.inf)]
 
@@ -191,7 +199,7 @@ class Backlog:
         size = 0
         while self._line and len(rows) < count_max and size < _ROUND_BYTES_MAX:
             self._taken.append(turn := self._line.popleft())
-            rows += (own := self._of_turn([it for it in turn if it not in paused]))
+            rows += (own := self._of_turn([subject for subject in turn if subject not in paused]))
             size += sum(row.size for row in own)
         return rows
 
@@ -202,7 +210,7 @@ class Backlog:
             if (count := self._oldest[subject]) > 1 + count_max // len(subjects):
                 rows += self._store.shares(count - 1, _ROUND_BYTES_MAX, [subject], self._line_id)
         rows = in_order(rows)
-        series = [it for it in subjects if it.startswith(Kind.SAMPLE)]
+        series = [subject for subject in subjects if subject.startswith(Kind.SAMPLE)]
         if not series[1:]:
             return rows
         # A new series may be invented, so it holds back no known one.
@@ -210,7 +218,9 @@ class Backlog:
         return self._in_step(rows, leading, self._line_id)
 
     def _in_step(self, rows: list[Row], leading: set[str], last_id: int) -> list[Row]:
-        last_ids = {it: own[-1].id for it, own in by_subject(rows).items() if it in leading}
+        last_ids = {
+            subject: own[-1].id for subject, own in by_subject(rows).items() if subject in leading
+        }
         following = [row for row in self._store.following(last_ids) if row.id <= last_id]
         return in_step(rows, following) if following else rows
 

@@ -153,7 +153,7 @@ class RowCourier(Courier):
         for subject, own in by_subject(row for row in rows if row.subject in reasons).items():
             await self._reject(own, reasons[subject])
         self._is_searching |= any(row.kind == Kind.ANSWER for row in rows)
-        return [each for each, row in zip(load, rows, strict=True) if row.subject not in reasons]
+        return [piece for piece, row in zip(load, rows, strict=True) if row.subject not in reasons]
 
     async def _doubt(self, load: Load, plan: WritePlan) -> Rejected | None:
         """Returns the rejection that one node's simulation shows, unless it is known to be none."""
@@ -186,10 +186,13 @@ class RowCourier(Courier):
             raise
         self._screening.note_outcome(is_rejected=False, was_doubted=bool(doubt))
         warnings = {
-            (it.fields["twin"], it.fields["path"]): it for it in findings if "path" in it.fields
+            (finding.fields["twin"], finding.fields["path"]): finding
+            for finding in findings
+            if "path" in finding.fields
         }
-        for finding in (each for each in findings if "path" not in each.fields):
-            self._log_once(finding)
+        for finding in findings:
+            if "path" not in finding.fields:
+                self._log_once(finding)
         for subject, (row, *_) in by_subject(self._rows if warnings else ()).items():
             section = SERIES if row.kind == Kind.SAMPLE else "reported/"
             if text := warnings.get((row.twin, section + row.name)):
@@ -234,7 +237,9 @@ class RowCourier(Courier):
         models = self._writer.planner.models
         results = {row.id: row for row in rows}
         subjects = [(own, self._is_untyped(own[0])) for own in by_subject(rows).values()]
-        if twin_ids := {own[0].twin for own, it in subjects if await self._needs_look(own, it)}:
+        if twin_ids := {
+            own[0].twin for own, is_untyped in subjects if await self._needs_look(own, is_untyped)
+        }:
             await models.look_up(twin_ids, None, is_thorough=False)
         for of_subject, is_untyped in subjects:
             if own := [row for row in of_subject if is_untyped or row.unit]:
@@ -309,7 +314,11 @@ def _check(row: Row, limits: Limits, now_us: int, *, is_first: bool) -> None:
 
 
 def _rows(load: Load) -> list[Row]:
-    return [row for it in load for row in (it.sources if isinstance(it, Batch) else [it.source])]
+    return [
+        row
+        for piece in load
+        for row in (piece.sources if isinstance(piece, Batch) else [piece.source])
+    ]
 
 
 def run_of(rows: list[Row]) -> Run:
@@ -323,8 +332,8 @@ def _loads(
 ) -> Iterator[Load]:
     """Packs rows into transactions: first the samples, then properties and answers in order."""
     samples = [row for row in rows if row.kind == Kind.SAMPLE]
-    for each in _without_repetition(samples) if one_by_one else [samples]:
-        yield from packed(stretches(map(run_of, by_subject(each).values()), limits), limits)
+    for sample_rows in _without_repetition(samples) if one_by_one else [samples]:
+        yield from packed(stretches(map(run_of, by_subject(sample_rows).values()), limits), limits)
     rest = [row for row in rows if row.kind != Kind.SAMPLE]
     items = []
     for row in _in_order_of_time(rest) if unless_late else rest:

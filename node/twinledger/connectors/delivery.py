@@ -114,7 +114,7 @@ class Delivery(RowCourier):
         is_whole = sum(len(group.rows) for group in groups) == len(rows)
         if is_whole and not absent:
             return is_backlog
-        untried = {row.twin for row in rows} - {row.twin for it in groups for row in it.rows}
+        untried = {row.twin for row in rows} - {row.twin for group in groups for row in group.rows}
         is_flood = had_rejections and bool(absent or self._turns.rejected)
         self._backlog.put_back(untried, is_flood=is_flood)
         return is_backlog or not is_whole

@@ -215,7 +215,9 @@ class Outbox:
             )
             self._stopped = None
             with consenting(*self._consent):
-                tasks = [asyncio.create_task(it()) for it in (self._write, self._send, self._note)]
+                tasks = [
+                    asyncio.create_task(loop()) for loop in (self._write, self._send, self._note)
+                ]
             for task in tasks:
                 task.add_done_callback(self._stop)
             stack.push_async_callback(cancel_and_wait, *tasks)
@@ -261,14 +263,14 @@ class Outbox:
         rows = list[Row]()
         readers = list[Privacy | None]()
         messages = list[Unusable]()
-        for each in given:
-            if not isinstance(each, Unusable):
-                readers.append(privacy_of(each, self._privacy))
-                rows.append(each.row())
+        for item in given:
+            if not isinstance(item, Unusable):
+                readers.append(privacy_of(item, self._privacy))
+                rows.append(item.row())
             elif self._privacy:
-                messages.append(replace(each, public=()))
+                messages.append(replace(item, public=()))
             else:
-                messages.append(each)
+                messages.append(item)
         return Items(rows, readers, messages)
 
     def mark(self, key: str) -> PropertyValue:
@@ -376,7 +378,7 @@ class Outbox:
 
         Any reading may be rejected, so none is taken while nothing more can be set aside.
         """
-        self._puts = deque(each for each in self._puts if not each.stored.done())
+        self._puts = deque(put for put in self._puts if not put.stored.done())
         puts = []
         count = 0
         for put in self._puts:
@@ -391,10 +393,10 @@ class Outbox:
         return puts
 
     async def _store_puts(self, puts: list[_Put]) -> None:
-        marks = {key: value for each in puts for key, value in each.marks.items()}
-        rows = [row for each in puts for row in each.items.rows]
-        readers = [reader for each in puts for reader in each.items.readers]
-        messages = [unusable for each in puts for unusable in each.items.unusable]
+        marks = {key: value for put in puts for key, value in put.marks.items()}
+        rows = [row for put in puts for row in put.items.rows]
+        readers = [reader for put in puts for reader in put.items.readers]
+        messages = [unusable for put in puts for unusable in put.items.unusable]
         try:
             await self._on_disk(self._store.add, rows, marks, readers, messages)
         except LedgerError as error:

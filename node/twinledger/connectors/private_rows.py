@@ -69,7 +69,7 @@ class PrivateRows:
         return public, private
 
     async def _learn(self, series: Iterable[Series]) -> None:
-        unknown = [each for each in series if each not in self._store.private.series]
+        unknown = [key for key in series if key not in self._store.private.series]
         if unknown and (private := await private_among(self._session, unknown, None)):
             await self._on_disk(self._store.make_private, private)
 
@@ -79,7 +79,7 @@ class PrivateRows:
         kept = list[Row]()
         erased = list[Row]()
         for row in rows:
-            is_gone = gone and any(row.time_us in each for each in gone.get(row[1:3], ()))
+            is_gone = gone and any(row.time_us in period for period in gone.get(row[1:3], ()))
             (erased if is_gone else kept).append(row)
         await self.destroy(erased)
         return kept
@@ -102,7 +102,11 @@ class PrivateRows:
             if series := await self._on_disk(store.private_series):
                 await self._terms.refresh(by_twin(series))
             gone = gone_periods(self._terms, series)
-            new = {key: it for key, it in gone.items() if store.private.erased.get(key) != it}
+            new = {
+                key: periods
+                for key, periods in gone.items()
+                if store.private.erased.get(key) != periods
+            }
             if new or (gone and store.status.unusable):
                 await self._erase_messages(gone)
             if new or self._has_message_traces:
@@ -149,7 +153,7 @@ class PrivateRows:
 
 def gone_periods(terms: KnownTerms, series: Iterable[Series]) -> dict[Series, list[range]]:
     """Returns the erased and expired periods of those series that have any."""
-    of_series = {it: terms.twins[it[0]].series[it[1]] for it in series}
+    of_series = {(twin_id, name): terms.twins[twin_id].series[name] for twin_id, name in series}
     periods = {
         series_terms: series_terms.gone(terms.time_us) for series_terms in set(of_series.values())
     }

@@ -54,7 +54,7 @@ class PrivateTable:
     def load(self) -> None:
         """Reads the table."""
         self.series = {
-            (twin, name): _Entry(number, [_span(*each) for each in json.loads(spans)])
+            (twin, name): _Entry(number, [_span(*span) for span in json.loads(spans)])
             for number, twin, name, spans in self._database.execute("SELECT * FROM private")
         }
 
@@ -83,8 +83,10 @@ class PrivateTable:
 
     def use_latest(self) -> None:
         """Gives all rows of a series its latest readers, so that a retry can mend wrong ones."""
-        for series, entry in [it for it in self.series.items() if it[1].spans[1:]]:
-            self._put(series, entry.id, [(0, entry.spans[-1][1])])
+        for series, entry in list(self.series.items()):
+            if len(entry.spans) > 1:
+                _, latest = entry.spans[-1]
+                self._put(series, entry.id, [(0, latest)])
 
     def _put(self, series: Series, number: int | None, spans: list[tuple[int, Privacy]]) -> None:
         text = json.dumps([(after, privacy.readers, privacy.keep_days) for after, privacy in spans])
@@ -97,7 +99,11 @@ class PrivateTable:
         execute = self._database.execute
         execute("DROP TABLE IF EXISTS gone")
         execute("CREATE TEMP TABLE gone (number INTEGER, of_twin TEXT, of_name TEXT, first, last)")
-        periods = [(self.series[key].id, *key, it[0], it[-1]) for key in gone for it in gone[key]]
+        periods = [
+            (self.series[key].id, *key, period[0], period[-1])
+            for key in gone
+            for period in gone[key]
+        ]
         self._database.executemany("INSERT INTO gone VALUES (?, ?, ?, ?, ?)", periods)
         execute("CREATE INDEX gone_numbers ON gone (number)")
         execute("CREATE INDEX gone_names ON gone (of_twin, of_name)")

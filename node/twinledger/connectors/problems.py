@@ -93,7 +93,7 @@ class Problems:
         self._announce(problem)
 
     def _is_crowded(self, code: Code) -> bool:
-        codes = [each for of_subject in self._open.values() for each in of_subject]
+        codes = [open_code for of_subject in self._open.values() for open_code in of_subject]
         return len(codes) >= PROBLEMS_MAX and codes.count(code) >= _OF_ANY_CODE
 
     def resolve(self, subject: str, code: Code | None = None, quiet_seconds: float = 0) -> None:

@@ -102,7 +102,11 @@ class Screening:
         with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
             # Not `twins.get`, which would wait for the holders of private values.
             twin = twins[twin_id] = await writer_of(ledger).reads.twin(twin_id, None)
-            return {each.path for each in twin.properties if each.section is Section.REPORTED}
+            return {
+                twin_property.path
+                for twin_property in twin.properties
+                if twin_property.section is Section.REPORTED
+            }
         return set()
 
     async def _may_read(self, ledger: Ledger, row: Row) -> bool:

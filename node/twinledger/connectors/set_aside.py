@@ -69,7 +69,7 @@ def read_rejections(path: Path | str, count_max: int = 1000) -> list[Rejection]:
     query = """SELECT max(id), kind, twin, name, count(*), time_us, value, code, detail
         FROM rejected GROUP BY kind, twin, name, code ORDER BY max(id) DESC LIMIT ?"""
     with visiting(Path(path)) as database:
-        return [_rejection(each[1:]) for each in database.execute(query, (count_max,))]
+        return [_rejection(row[1:]) for row in database.execute(query, (count_max,))]
 
 
 def count_unusable(path: Path, count_max: int = 1000) -> list[tuple[str, int, LedgerError]]:
@@ -105,7 +105,7 @@ def _in_pages(
         ORDER BY id LIMIT {_PAGE_ROWS}"""
     after = 0
     while page := database.execute(query, {"after": after, "code": code}).fetchall():
-        yield from (each[1:] for each in page)
+        yield from (row[1:] for row in page)
         after = page[-1][0]
 
 

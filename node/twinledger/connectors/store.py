@@ -177,10 +177,12 @@ def _write_version(database: sqlite3.Connection, version: int) -> None:
 
 def _status(database: sqlite3.Connection) -> Status:
     cursor = database.execute("SELECT * FROM state")
-    columns = (each[0] for each in cursor.description)
+    columns = (column[0] for column in cursor.description)
     state = dict(zip(columns, cursor.fetchone(), strict=True))
     stored = json.loads(state["problems"])
-    state["problems"] = tuple(Problem(**it | {"code": code_named(it["code"])}) for it in stored)
+    state["problems"] = tuple(
+        Problem(**record | {"code": code_named(record["code"])}) for record in stored
+    )
     state["rejected_bytes"] += state.get("unusable_bytes", 0)  # versions 1 and 2 have no messages
     return Status(
         **{field.name: state[field.name] for field in fields(Status) if field.name in state}
@@ -307,7 +309,7 @@ class Store:
         if self.private.series or any(readers):
             self._note_readers([(rows[at], readers[at] if readers else None) for at in kept])
         execute("DELETE FROM seen WHERE id <= (SELECT max(id) FROM seen) - ?", (SEEN_MAX,))
-        size = sum(each[-1] for each in new)
+        size = sum(record[-1] for record in new)
         count = len(new)
         self._count(accepted=count, waiting=count, waiting_bytes=size, repeats=len(rows) - count)
 
@@ -342,7 +344,7 @@ class Store:
 
     def _note_earlier(self, series: Collection[Series]) -> None:
         """Lets an erasure find the digests of rows that were stored before they were private."""
-        subjects = json.dumps([Row(Kind.SAMPLE, *each, 0, b"").subject for each in series])
+        subjects = json.dumps([Row(Kind.SAMPLE, *key, 0, b"").subject for key in series])
         for table in ("queue", "rejected") if series else ():
             query = f"SELECT {ROW} FROM {table} WHERE {_SUBJECT} {_AMONG}"
             self.private.note_seen(map(Row._make, self._database.execute(query, (subjects,))))
@@ -350,8 +352,9 @@ class Store:
     def make_private(self, series: Collection[Series]) -> None:
         """Notes that the ledger has these series as private."""
         with self._step():
-            for each in (it for it in series if it not in self.private.series):
-                self.private.note(each, STAYS_PRIVATE, 0)
+            for key in series:
+                if key not in self.private.series:
+                    self.private.note(key, STAYS_PRIVATE, 0)
             self._note_earlier(series)
 
     def private_series(self) -> list[Series]:
@@ -399,7 +402,9 @@ class Store:
         Only `erase` makes sure that they leave no trace.
         """
         with self._step():
-            return self._unusable.erase(gone, {each: self.private.series[each].id for each in gone})
+            return self._unusable.erase(
+                gone, {series: self.private.series[series].id for series in gone}
+            )
 
     def destroy_marks(self, marks: Mapping[str, bytes]) -> bool:
         """Overwrites the marks that still have these values; returns whether there were any."""
@@ -455,8 +460,11 @@ class Store:
         """Returns the row that comes after an id, for each subject that has one."""
         query = f"SELECT {ROW} FROM queue WHERE {_SUBJECT} = ? AND id > ? ORDER BY id LIMIT 1"
         with _typed_errors(self._path):
-            rows = (self._database.execute(query, each).fetchall() for each in last_ids.items())
-            return [Row._make(row) for each in rows for row in each]
+            rows = (
+                self._database.execute(query, arguments).fetchall()
+                for arguments in last_ids.items()
+            )
+            return [Row._make(row) for subject_rows in rows for row in subject_rows]
 
     def _first(
         self, condition: str, value: str | int, last_id: int, count_max: int, bytes_max: int

@@ -84,9 +84,9 @@ class Turns:
         subjects = by_subject(rows)
         new = [subject for subject in subjects if subject not in self.recorded]
         self._has_more_new = len(new) > self._new_subjects_max
-        tried = {subjects[each][0].twin for each in new[: self._new_subjects_max] if is_calm}
+        tried = {subjects[subject][0].twin for subject in new[: self._new_subjects_max] if is_calm}
         waiting = new[self._new_subjects_max :]
-        siblings = [each for each in waiting if _is_sample_of(subjects[each][0], tried)]
+        siblings = [subject for subject in waiting if _is_sample_of(subjects[subject][0], tried)]
         for subject in {*waiting} - {*siblings[:_SIBLINGS_MAX]}:
             del subjects[subject]
         healthy = list[Row]()
@@ -107,7 +107,7 @@ class Turns:
         return [
             Group(in_order(healthy), is_doubtful=False),
             Group(in_order(untried), is_doubtful=True),
-            *(Group(in_order(each), is_doubtful=True) for each in watched.values()),
+            *(Group(in_order(watched_rows), is_doubtful=True) for watched_rows in watched.values()),
             *suspects,
         ]
 

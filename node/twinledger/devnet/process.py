@@ -151,7 +151,7 @@ def _config_of(arguments: list[str]) -> str | None:
     *before, program = arguments[: arguments.index("node")] or [""]
     # Only the interpreter is the node, not a wrapper such as `timeout` that has the same arguments.
     # On macOS it is called Python.
-    in_python = any(Path(each).name.lower().startswith("python") for each in before[:1])
+    in_python = any(Path(word).name.lower().startswith("python") for word in before[:1])
     if not in_python or Path(program).name not in ("twinledger", "twinledger.cli"):
         return None
     for word, following in itertools.pairwise([*arguments, ""]):
@@ -164,7 +164,8 @@ def _lock_of(process: psutil.Process) -> Path | None:
     """Returns the lock of its data folder, which a node opens before the other files there."""
     if not platform.has_proc():
         files = (
-            Path(open_file.path) for open_file in sorted(process.open_files(), key=lambda it: it.fd)
+            Path(open_file.path)
+            for open_file in sorted(process.open_files(), key=lambda file: file.fd)
         )
         return next((file for file in files if file.name == "lock"), None)
     # psutil's open_files omits a deleted file, or takes a new one of that name for it.
@@ -326,7 +327,7 @@ def child_environment() -> dict[str, str]:
 
     It lacks the variables that override settings, which are meant for the user's own programs.
     """
-    paths = (str(Path(each).absolute()) for each in sys.path if each)
+    paths = (str(Path(entry).absolute()) for entry in sys.path if entry)
     kept = {name: os.environ[name] for name in os.environ.keys() - all_setting_variables()}
     return {**kept, "PYTHONPATH": os.pathsep.join(paths)}
 

@@ -88,7 +88,7 @@ def samples_in(table: Table, mapping: TableMapping, series: str, twin: str) -> S
         for block in table.blocks()
         for line, cell in zip(block.lines, block.columns[column], strict=True)
     }
-    samples.texts = [written(cells[each]) for each in samples.lines]
+    samples.texts = [written(cells[line]) for line in samples.lines]
     samples.zoneless = reader.times.is_profile_zone_used
     samples.is_private = PRIVATE_COLUMNS[-1] in table.header
     return samples
@@ -98,7 +98,9 @@ def _of_one_series(runs: list[SampleRun], name: str, wanted: tuple[str, str]) ->
     """Returns the runs of a wanted twin and series if there are such, or else of the only one."""
     names = {(run.twin, run.series) for run in runs}
     if wanted[0] and wanted not in names:
-        wanted = next((each for each in names if _is_shortened_to(each, wanted)), wanted)
+        wanted = next(
+            (header_name for header_name in names if _is_shortened_to(header_name, wanted)), wanted
+        )
     if wanted[0] and wanted in names:
         return [run for run in runs if (run.twin, run.series) == wanted]
     if len(names) > 1:
@@ -146,5 +148,5 @@ def _error_of(refusal: Refusal, table: Table) -> LedgerError:
 def _without_hours(table: Table, columns: list[int]) -> tuple[str, ...]:
     """Returns the columns of a time but for those of bare numbers, such as an hour."""
     cells = first_block(table).columns
-    kept = (i for i in columns if not all(written(it).isdecimal() for it in cells[i][:1]))
+    kept = (i for i in columns if not all(written(cell).isdecimal() for cell in cells[i][:1]))
     return tuple(map(table.reference, kept))

@@ -22,17 +22,19 @@ def all_questions(read: Reader, mapping: TableMapping, error: LedgerError) -> st
 
 def _with_own_advice(question: FileQuestion) -> FileQuestion:
     advice = question.advice
-    named = {each.replace("-", "_") for each in re.findall(r"(?<!\S)--([a-z-]+)", advice)}
+    named = {flag.replace("-", "_") for flag in re.findall(r"(?<!\S)--([a-z-]+)", advice)}
     # Their --text takes no column.
     if named <= _KNOWN | {"text"} and not re.search(r"--text (?!or |reads )", advice):
         return question
     answers = [
-        " ".join(_typed(*it) for it in TableMapping.of(answer.options).given().items())
+        " ".join(
+            _typed(key, value) for key, value in TableMapping.of(answer.options).given().items()
+        )
         + f" ({answer.label})"
         for answer in question.answers
         if answer.options.keys() <= _KNOWN and None not in answer.options.values()
     ]
-    answers = answers or [_typed(each, True) for each in sorted(named & _KNOWN)]
+    answers = answers or [_typed(option, True) for option in sorted(named & _KNOWN)]
     advice = f"add {' or '.join(answers)}" if answers else "correct the file, or import it instead"
     return question._replace(text=f"{question.problem}: {advice}", advice=advice)
 

@@ -124,7 +124,7 @@ class SampleSource:
         if plain is not None:
             return self._table if _is_refinement(self._table, plain) else plain
         are_numbers = (
-            read_number(it, LOGGER_NUMBERS) is not None for it in self._table.words.values()
+            read_number(word, LOGGER_NUMBERS) is not None for word in self._table.words.values()
         )
         if (fault := self._plain_fault) and any(are_numbers) and not self.as_text:
             raise fault  # NaN among texts
@@ -132,7 +132,7 @@ class SampleSource:
 
     def readings(self) -> list[SampleFile]:
         """Returns the valid readings, for a caller that can tell which one is right."""
-        return [each for each in (self.plain, self._table) if isinstance(each, SampleFile)]
+        return [reading for reading in (self.plain, self._table) if isinstance(reading, SampleFile)]
 
     @cached_property
     def plain(self) -> SampleFile | None:

@@ -211,8 +211,8 @@ def _plan(
     interview.keep_answers(parts, save)
     choices = {
         key: value
-        for each in settled
-        for key, value in each.items()
+        for file_options in settled
+        for key, value in file_options.items()
         if key not in TABLE_OPTIONS and value != options[key]
     }
     return plan_of(

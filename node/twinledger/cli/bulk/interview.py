@@ -40,13 +40,13 @@ def interview(
             if is_between_tables(question):
                 own = _ask(question).added_to(own)
         settled[index] = own = _settle(files[index], own)
-        alike = [each for each in waiting if inquiries[each].form == inquiries[index].form]
-        names = printable(first_few([files[each] for each in alike]))
+        alike = [other for other in waiting if inquiries[other].form == inquiries[index].form]
+        names = printable(first_few([files[other] for other in alike]))
         twin = f", with the twin {printable(own['twin'])}," if own.get("twin") else ""
         if alike and click.confirm(f"\nDo the same answers{twin} apply to {names}?", default=None):
-            for each in alike:
-                waiting.remove(each)
-                settled[each] = _settle(files[each], own)
+            for alike_index in alike:
+                waiting.remove(alike_index)
+                settled[alike_index] = _settle(files[alike_index], own)
     click.echo()
     return settled
 
@@ -55,8 +55,10 @@ def parts_of(
     files: Sequence[str], inquiries: Sequence[Inquiry], settled: Sequence[Options]
 ) -> list[tuple[Sequence[str], Options]]:
     """Returns the files that can share a command, with its options."""
-    parts = sharing_a_command(inquiries, [repr(sorted(each.items())) for each in settled])
-    return [([files[each] for each in sorted(part)], settled[part[0]]) for part in parts]
+    parts = sharing_a_command(
+        inquiries, [repr(sorted(file_options.items())) for file_options in settled]
+    )
+    return [([files[index] for index in sorted(part)], settled[part[0]]) for part in parts]
 
 
 def keep_answers(parts: Sequence[tuple[Sequence[str], Options]], save: Path | None) -> None:
@@ -64,7 +66,11 @@ def keep_answers(parts: Sequence[tuple[Sequence[str], Options]], save: Path | No
     shared: Options = {}
     if save is not None:
         first, *others = (TableMapping.among(options).given() for _, options in parts)
-        shared = {key: it for key, it in first.items() if all(o.get(key) == it for o in others)}
+        shared = {
+            key: value
+            for key, value in first.items()
+            if all(other.get(key) == value for other in others)
+        }
         TableMapping.of(shared).save(save)
     click.echo("Next time, without questions:")
     for files, options in parts:
@@ -107,7 +113,8 @@ def _trial(read: Reader, options: Options) -> Trial:
 
 def _ask(question: FileQuestion) -> FileAnswer:
     # The advice is worth reading only if it names options that no answer has.
-    is_covered = {*question.options} <= {key for each in question.answers for key in each.options}
+    in_answers = {key for answer in question.answers for key in answer.options}
+    is_covered = {*question.options} <= in_answers
     short = question._replace(text=question.problem)
     click.echo("\n" + printable(str(short if is_covered else question)))
     answer, *others = answers = question.answers

@@ -28,14 +28,14 @@ def import_command(files: Sequence[str], options: Options, *open_words: str) -> 
         for key, value in ctx.params.items()
         if ctx.get_parameter_source(key) is ParameterSource.COMMANDLINE
     }
-    others = {key: it for key, it in {**typed, **options}.items() if key not in TABLE_OPTIONS}
+    others = {key: value for key, value in {**typed, **options}.items() if key not in TABLE_OPTIONS}
     del others["files"]
     of_tables = TableMapping.among(options).given()
     saved = saved_mapping().given()
     if "mapping" in options:
         saved = {}
     if saved.keys() <= of_tables.keys():
-        of_tables = {key: it for key, it in of_tables.items() if saved.get(key) != it}
+        of_tables = {key: value for key, value in of_tables.items() if saved.get(key) != value}
     else:  # no option takes a saved one back
         del others["mapping"]
     paths = [f"./{file}" if file.startswith("-") and file != "-" else file for file in files]
@@ -52,7 +52,7 @@ def with_answers(options: Options, answers: Sequence[FileAnswer]) -> Options:
 
 def answer_words(answer: FileAnswer) -> str:
     """Returns an answer as it is typed."""
-    removed = [f"(without {_flag(key)})" for key, it in answer.options.items() if it is None]
+    removed = [f"(without {_flag(key)})" for key, value in answer.options.items() if value is None]
     return " ".join([*map(_quoted, _words(answer.added_to({}))), *removed])
 
 
@@ -70,7 +70,7 @@ def _words(options: dict[str, Any]) -> Iterator[str]:
             yield _flag(key)
         elif given is not False and given not in (None, "") and (key, given) not in _DEFAULTS:
             if isinstance(given, dict):
-                yield from _words({key: [f"{name}={it}" for name, it in given.items()]})
+                yield from _words({key: [f"{name}={value}" for name, value in given.items()]})
                 continue
             for value in given if isinstance(given, tuple | list) else [given]:
                 yield from (
@@ -85,9 +85,10 @@ def _quoted(word: str) -> str:
         return shells.quoted(word)
     if is_windows():
         units = memoryview(word.encode("utf-16-le", "surrogatepass")).cast("H")
-        return (
-            '"' + "".join(chr(it) if chr(it).isalnum() else f"$([char]{it})" for it in units) + '"'
+        escaped = "".join(
+            chr(unit) if chr(unit).isalnum() else f"$([char]{unit})" for unit in units
         )
+        return f'"{escaped}"'
     raw = word.encode(errors="surrogateescape")
-    escaped = "".join(chr(it) if bytes([it]).isalnum() else f"\\{it:03o}" for it in raw)
+    escaped = "".join(chr(byte) if bytes([byte]).isalnum() else f"\\{byte:03o}" for byte in raw)
     return f"\"$(printf '{escaped}')\""

@@ -48,14 +48,14 @@ def stop_at_questions(error: FileAmbiguous, files: Sequence[str], options: Optio
     """Prints all questions, and commands for each group of files that have the same."""
     lines = [f"Error {error.code}: {LedgerError(error.code).message} Nothing was recorded."]
     commands: list[_Next] = []
-    groups = sharing_a_command(error.inquiries, [each.form for each in error.inquiries])
+    groups = sharing_a_command(error.inquiries, [inquiry.form for inquiry in error.inquiries])
     if len(groups) > 1:
         lines.append("The files need different options, so import them one after the other.")
         options = {**options, "save_mapping": None}
     for group in groups:
-        names = [files[each] for each in sorted(group)]
+        names = [files[index] for index in sorted(group)]
         inquiry = error.inquiries[group[0]]
-        table_count = sum(bool(error.inquiries[each].questions) for each in group)
+        table_count = sum(bool(error.inquiries[index].questions) for index in group)
         commands += (own := [*_settling(names, inquiry, options)])
         lines += ["", *_question_lines(inquiry), *map(printable, inquiry.hints)]
         if not inquiry.questions:
@@ -115,7 +115,7 @@ def stop_at_plan(
 
 def can_read_again(files: Sequence[str]) -> bool:
     """Returns whether none of the files is a pipe."""
-    return all(it != "-" and (os.path.isfile(it) or os.path.isdir(it)) for it in files)  # noqa: PTH112, PTH113
+    return all(file != "-" and (os.path.isfile(file) or os.path.isdir(file)) for file in files)  # noqa: PTH112, PTH113
 
 
 def reader_of(file: str) -> Reader:
@@ -146,14 +146,14 @@ def sharing_a_command(inquiries: Sequence[Inquiry], needs: Sequence[str]) -> lis
     alike = defaultdict[str, list[int]](list)
     others = list[int]()
     has_sheet = any(
-        "sheet" in question.options for each in inquiries for question in each.questions
+        "sheet" in question.options for inquiry in inquiries for question in inquiry.questions
     )
     for index, inquiry in enumerate(inquiries):
         is_affected = inquiry.is_table or inquiry.questions or has_sheet
         has_own_start = any("start" in question.options for question in inquiry.questions)
         key = str(index) if has_own_start else needs[index]
         (alike[key] if is_affected else others).append(index)
-    first, *rest = sorted(alike.values(), key=lambda it: bool(inquiries[it[0]].questions))
+    first, *rest = sorted(alike.values(), key=lambda indexes: bool(inquiries[indexes[0]].questions))
     return [first + others, *rest]
 
 
@@ -209,9 +209,11 @@ def row_lines(first: FirstRows, questions: Sequence[FileQuestion]) -> Iterator[s
     yield printable(f"{first.file}{columns} {'begins' if is_start else 'has these lines'}:")
     rows = [[f"{line:>4}", *cells] for line, cells in first.rows]
     if first.header:
-        rows.insert(0, ["line", *(it or f"({i})" for i, it in enumerate(first.header, 1))])
+        rows.insert(
+            0, ["line", *(heading or f"({i})" for i, heading in enumerate(first.header, 1))]
+        )
     room = max(shutil.get_terminal_size().columns - 1, _CELL_WIDTH_MAX)
-    widths = [max(map(cell_len, each)) for each in zip_longest(*rows, fillvalue="")]
+    widths = [max(map(cell_len, column)) for column in zip_longest(*rows, fillvalue="")]
     if first.width > 1 and sum(widths) + 3 * len(widths) > room:
         widths = [min(width, _CELL_WIDTH_MAX) for width in widths]
     kept = [*range(len(widths))]

@@ -37,7 +37,7 @@ def escaping(escape: Callable[[str], str]) -> Callable[[click.Context, click.Par
 
     def convert(ctx: click.Context, parameter: click.Parameter, typed: Any) -> Any:
         if isinstance(typed, tuple):
-            return tuple(convert(ctx, parameter, each) for each in typed)
+            return tuple(convert(ctx, parameter, text) for text in typed)
         return typed and escape(typed)
 
     return convert

@@ -200,7 +200,7 @@ class Connection:
         """Returns all entries of a listing."""
 
         async def work(ledger: Ledger) -> list[Result]:
-            return [each async for each in listing(ledger)]
+            return [result async for result in listing(ledger)]
 
         return self.run(work)
 

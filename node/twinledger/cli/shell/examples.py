@@ -67,7 +67,7 @@ class ExampledCommand(click.Command):
             listed = (
                 option for option in options if getattr(option, "heading", EVERYDAY) == heading
             )
-            if rows := [row for each in listed if (row := each.get_help_record(ctx))]:
+            if rows := [row for option in listed if (row := option.get_help_record(ctx))]:
                 with formatter.section(heading):
                     formatter.write_dl(rows)
             if heading == EVERYDAY and self.example:
@@ -99,7 +99,9 @@ class ExampledGroup(ExampledCommand, click.Group):
         """The help begins with the commands that `everyday` names, or else each of `headings`."""
         super().__init__(*args, **kwargs)
         headings = headings or {"Everyday commands": everyday}
-        self._headings = {name: it for it, names in headings.items() for name in names.split()}
+        self._headings = {
+            name: heading for heading, names in headings.items() for name in names.split()
+        }
 
     def list_commands(self, _ctx: click.Context) -> list[str]:
         """Returns the names of the commands that are not hidden."""

@@ -53,7 +53,7 @@ class FilesArgument(click.Argument):
     def type_cast_value(self, ctx: click.Context, value: Any) -> Any:
         """Expands the patterns that the shell has left."""
         if isinstance(value, tuple | list):
-            value = tuple(name for each in value for name in shells.expanded(str(each)))
+            value = tuple(name for pattern in value for name in shells.expanded(str(pattern)))
         return super().type_cast_value(ctx, value)
 
 

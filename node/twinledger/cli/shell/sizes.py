@@ -45,7 +45,8 @@ def growth_fields(growth: Growth | None, *, sees_disk: bool = True) -> Iterator[
         unseen = "not known: the mirror cannot see PostgreSQL's disk"
         yield "disk full", _days_text(growth.days_until_full) if sees_disk else unseen
     if growth.writers:
-        yield "top writers", ", ".join(f"{name} {it:.0%}" for name, it in growth.writers.items())
+        shares = (f"{name} {share:.0%}" for name, share in growth.writers.items())
+        yield "top writers", ", ".join(shares)
 
 
 def _days_text(days: float | None) -> str:

@@ -55,7 +55,10 @@ def _operations(line: bytes) -> list[Operation]:
         return [operations.from_json(content)]
     if not content:
         raise LedgerError(Code.NO_OPERATIONS)
-    return [operations.from_json(each, f"[{index}]") for index, each in enumerate(content)]
+    return [
+        operations.from_json(operation_json, f"[{index}]")
+        for index, operation_json in enumerate(content)
+    ]
 
 
 def _in_line(error: LedgerError, number: int) -> LedgerError:

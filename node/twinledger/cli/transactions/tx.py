@@ -65,7 +65,7 @@ One transaction a line: an operation, or a list of operations that succeed or fa
 @click.argument("file", type=click.File("rb"), metavar="FILE|-")
 @click.option(
     "--wait",
-    type=click.Choice([each.value for each in Wait]),
+    type=click.Choice([choice.value for choice in Wait]),
     default=Wait.COMMITTED.value,
     show_default=True,
     help="Wait until a node has accepted it (none), it is recorded (committed), or enough"
@@ -141,7 +141,7 @@ twinledger tx sign one.jsonl --grpcurl --devnet D > request.json
 )
 @click.option(
     "--wait",
-    type=click.Choice([each.value for each in Wait]),
+    type=click.Choice([choice.value for choice in Wait]),
     help="With --grpcurl: what the node waits for, as in `tx submit`. [default: committed]",
 )
 @public_option

@@ -437,7 +437,7 @@ def reason(decision: AccessDecision) -> str:
         kind = "default right" if decision.ground is Ground.DEFAULT else "right in the policy"
         sentence = f"{kind}: {_rule_text(decision.rule)}"
     if decision.allowed:
-        sentence += "".join(f"; but {_sign_off_text(each)}" for each in decision.sign_offs)
+        sentence += "".join(f"; but {text}" for text in map(_sign_off_text, decision.sign_offs))
     return sentence
 
 

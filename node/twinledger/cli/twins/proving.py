@@ -131,13 +131,13 @@ def prove(
     The nodes prove only recent blocks. An older one is proven from your member's mirror, which
     --dir or --database names; a trial ledger's is found without them.
     """
-    named = [each is not None for each in (path, file_name, series)]
+    named = [option is not None for option in (path, file_name, series)]
     if sum((absent, history, trace, bool(silent), *named)) > 1:
         raise click.UsageError("a proof is of one claim: leave the other options out")
     if silent and at is not None:
         raise click.UsageError("--silent-between names its heights itself")
     height = _height_at(at, path, connection) if isinstance(at, Timestamp) else at
-    if series is not None or any(each is not None for each in period.values()):
+    if series is not None or any(value is not None for value in period.values()):
         question = _of_series(twin_id, series, **period)
         question = replace(question, fields=question.fields | {"height": height})
         return prove_to_file(question, head, out, connection)

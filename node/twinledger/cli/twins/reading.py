@@ -403,7 +403,7 @@ def _summary(update: TwinUpdate, full: bool) -> str:
 @twin_argument
 @click.option(
     "--direction",
-    type=click.Choice([each.value for each in Direction]),
+    type=click.Choice([choice.value for choice in Direction]),
     default=Direction.DOWNSTREAM.value,
     show_default=True,
     help="Downstream follows relationships from source to target, upstream in reverse.",

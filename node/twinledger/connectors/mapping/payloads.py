@@ -90,7 +90,11 @@ def numbered_entries(mapping: PayloadMapping, content: Any) -> list[tuple[int, A
         entries = content
     else:
         entries = [content]
-    return [it for it in enumerate(entries) if not (mapping.optional and is_absent(it[1], path))]
+    return [
+        (index, entry)
+        for index, entry in enumerate(entries)
+        if not (mapping.optional and is_absent(entry, path))
+    ]
 
 
 def measurement_of(

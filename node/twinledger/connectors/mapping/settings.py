@@ -236,4 +236,4 @@ def _variable_that_loses(path: Path, prefix: str, name: str, key: str) -> str | 
         if isinstance(content, dict) and key in content:
             return table
     spellings = table + key.upper(), table[:-1] + key.upper()
-    return next((each for each in os.environ if each.upper() in spellings), None)
+    return next((variable for variable in os.environ if variable.upper() in spellings), None)

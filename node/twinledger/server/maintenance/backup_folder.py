@@ -185,8 +185,10 @@ class BackupFolder:
             self._check_not_cut_off(certificate)
         # A node that is behind the backup knows fewer witness changes than the backup's blocks
         # contain.
-        by_size = {size_of(each): each for each in read_certificates(self.path)}
-        by_size |= {size_of(each): each for each in certificates}
+        by_size = {
+            size_of(certificate): certificate for certificate in read_certificates(self.path)
+        }
+        by_size |= {size_of(certificate): certificate for certificate in certificates}
         write_certificates(self.path, [by_size[size] for size in sorted(by_size)])
 
     def add_newest_certificate(self, raw: bytes) -> None:

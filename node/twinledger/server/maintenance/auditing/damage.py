@@ -54,7 +54,7 @@ _STORE_FILES: Final = {
     "*.log": 2,
     "MANIFEST-*": 2,
     "CURRENT": 2,
-    **{f"{each}/*.{kind}": 2 for each in (REPLACED, CHANGED) for kind in ("data", "index")},
+    **{f"{journal}/*.{kind}": 2 for journal in (REPLACED, CHANGED) for kind in ("data", "index")},
 }
 """A store's other files, each with a divisor: the byte at size // divisor is flipped.
 
@@ -166,7 +166,7 @@ def _flip_file(store: str, pattern: str, parts: int = 2) -> Callable[[Path], Non
     """
 
     def do(folder: Path) -> None:
-        path = max(_filled(folder / store, pattern), key=lambda each: each.stat().st_size)
+        path = max(_filled(folder / store, pattern), key=lambda file: file.stat().st_size)
         content = path.read_bytes()
         content = _flipped(content, len(content) // parts)
         path.unlink()

@@ -68,8 +68,8 @@ class Tolerance:
             return False
         if kind == PAGE_PREFIX and value is not None and record is not None:
             expected, stored = (
-                self.replaced(kind + each[:HEIGHT_SIZE] + key[1:], each[HEIGHT_SIZE:])
-                for each in (value, record)
+                self.replaced(kind + version[:HEIGHT_SIZE] + key[1:], version[HEIGHT_SIZE:])
+                for version in (value, record)
             )
             return expected == stored
         return key == OLDEST_KEY or (
@@ -122,7 +122,9 @@ class Tolerance:
 def _same_refusals(record: bytes, other: bytes) -> bool:
     """Returns whether the same transactions were refused; the reasons may differ by version."""
     try:
-        one, two = (decode_refusals(decode_receipts(each)[1]) for each in (record, other))
+        first, second = (
+            decode_refusals(decode_receipts(receipts)[1]) for receipts in (record, other)
+        )
     except LedgerError:
         return False
-    return [refusal.index for refusal in one] == [refusal.index for refusal in two]
+    return [refusal.index for refusal in first] == [refusal.index for refusal in second]
