@@ -11,7 +11,7 @@ from twinledger.consensus.transitions import heartbeats, reads
 from twinledger.simulation import InvariantBroken, run
 from twinledger.simulation.machine import Action, Operation, operation_id
 from twinledger.simulation.workload.history import Call, History
-from twinledger.simulation.workload.linearizability import explained, first_unexplained
+from twinledger.simulation.workload.linearizability import first_unexplained, has_linear_order
 
 from .edits import edit
 
@@ -66,7 +66,7 @@ def histories(draw: st.DrawFn) -> list[Call]:
 
 @given(histories())
 def test_the_search_finds_an_order_exactly_if_there_is_one(calls: list[Call]) -> None:
-    assert explained(calls) == explained_by_any_order(calls)
+    assert has_linear_order(calls) == explained_by_any_order(calls)
 
 
 def test_a_stale_read_has_no_explanation() -> None:
@@ -74,7 +74,7 @@ def test_a_stale_read_has_no_explanation() -> None:
         call(1, Action.WRITE, 7, 7, invoked=1, returned=2),
         call(2, Action.READ, 0, 0, invoked=3, returned=4),
     ]
-    assert not explained(calls)
+    assert not has_linear_order(calls)
     assert first_unexplained(calls) == 0
 
 
@@ -83,13 +83,13 @@ def test_a_write_that_takes_effect_twice_has_no_explanation() -> None:
         call(1, Action.ADD, 2, 2, invoked=1, returned=2),
         call(2, Action.READ, 0, 4, invoked=3, returned=4),
     ]
-    assert not explained(calls)
+    assert not has_linear_order(calls)
 
 
 def test_overlapping_calls_may_be_seen_in_either_order() -> None:
     write = call(1, Action.WRITE, 7, 7, invoked=1, returned=4)
     for seen in (0, 7):
-        assert explained([write, call(2, Action.READ, 0, seen, invoked=2, returned=3)])
+        assert has_linear_order([write, call(2, Action.READ, 0, seen, invoked=2, returned=3)])
 
 
 def test_long_histories_of_many_clients_are_explained_quickly() -> None:
@@ -97,7 +97,7 @@ def test_long_histories_of_many_clients_are_explained_quickly() -> None:
     for number in range(2_000):
         invoked, returned = 2 * number, 2 * number + 11
         calls.append(call(number, Action.ADD, 1, number + 1, invoked, returned))
-    assert explained(calls)
+    assert has_linear_order(calls)
 
 
 TWO_LEADERS: dict[str, Any] = {

@@ -133,11 +133,11 @@ def of_twin(view: View, twin_id: str) -> list[BindingRule]:
 
 
 def _reads_whole(view: View, twin_id: TwinId) -> bool:
-    return view.visibility.whole or view.visibility.reads_all_of(twin_id)
+    return view.visibility.sees_all or view.visibility.reads_all_of(twin_id)
 
 
 def _reads_inputs(view: View, twin_id: str, version: RuleVersion) -> bool:
-    if view.visibility.whole:
+    if view.visibility.sees_all:
         return True
     rule, number = records.split_version_name(version.id)
     subject = (literal(twin_id), literal(rule), literal(number, BigInteger))

@@ -131,6 +131,6 @@ async def tile(request: Request, path: str) -> Response:
 
 
 def _permitted(view: View, path: str) -> Answer:
-    if not view.visibility.whole:
+    if not view.visibility.sees_all:
         raise LedgerError(Code.ACCESS_DENIED, "it is for admins and auditors")
     return answer(view.connection, path)

@@ -232,7 +232,7 @@ def _report(last_exit: LastExit, node_id: str, commands: str) -> int:
     return int(last_exit.exit_code)
 
 
-class Draining:
+class DrainingReader:
     """Wraps the reader of gRPC's wake-up socket, so that the socket cannot fill up.
 
     gRPC's polling thread writes one byte to the socket for each event. At each turn the loop
@@ -260,8 +260,8 @@ class EventLoop(asyncio.SelectorEventLoop):
     """The node's event loop. No other loop in the process may use gRPC."""
 
     def add_reader(self, fd: Any, callback: Any, *args: Any) -> None:  # type: ignore[override]
-        """Registers a reader as asyncio does; that of gRPC is wrapped in `Draining`."""
+        """Registers a reader as asyncio does; that of gRPC is wrapped in `DrainingReader`."""
         name = getattr(getattr(callback, "func", None), "__name__", "")
         if name == "_handle_events" and isinstance(fd, socket.socket) and not args:
-            callback = Draining(fd, callback)
+            callback = DrainingReader(fd, callback)
         super().add_reader(fd, callback, *args)

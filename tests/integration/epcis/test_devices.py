@@ -24,7 +24,7 @@ from twinledger.core.ledger.roles import Role
 from twinledger.plugins.epcis.documents.event_log import samples_of
 from twinledger.plugins.epcis.documents.events import read_event
 from twinledger.plugins.epcis.importing.vouching import Writers
-from twinledger.server.segments.serving import Serving
+from twinledger.server.segments.serving import SegmentCalls
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 
@@ -145,7 +145,7 @@ def test_a_declaration_of_an_unknown_writer_keeps_the_state(site, load, plan, mo
         refused.append(request)
         raise LedgerError(Code.ACCESS_DENIED, "only for admins and auditors")
 
-    monkeypatch.setattr(Serving, "entries", as_an_earlier_release)
+    monkeypatch.setattr(SegmentCalls, "entries", as_an_earlier_release)
     made = plan(wrong, **options)
     assert (str(made.new), "by an unknown writer" in doubts(made)) == ("nothing", True)
     assert len(refused) == len({each.collection for each in refused})

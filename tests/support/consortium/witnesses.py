@@ -11,9 +11,9 @@ from hashlib import sha256
 
 from tests.support.ledger.trees import MemoryHistory
 from twinledger.core.consortium.heads import Findings, HeadKeeper
-from twinledger.core.consortium.heads.gathering import Gathering
+from twinledger.core.consortium.heads.gathering import CertificateGatherer
 from twinledger.core.consortium.heads.own_heads import OwnHeads
-from twinledger.core.consortium.heads.signing import Signing
+from twinledger.core.consortium.heads.signing import SigningRule
 from twinledger.core.consortium.rules import default_quorum
 from twinledger.core.consortium.witnesses import Certificate, Witness, WitnessSet
 from twinledger.core.ledger.heads.checkpoint import Checkpoint, origin_of
@@ -104,8 +104,8 @@ class Honest:
         tree = Branch(branch)
         tree.grow(size)
         own = OwnHeads(ORIGIN, tree.history, size)
-        gathering = Gathering(own, ENDORSED.get, now_us, witness_set)
-        return cls(number, tree, HeadKeeper(own, Signing(own, None), gathering))
+        gathering = CertificateGatherer(own, ENDORSED.get, now_us, witness_set)
+        return cls(number, tree, HeadKeeper(own, SigningRule(own, None), gathering))
 
     @property
     def certified_size(self) -> int:
@@ -130,7 +130,7 @@ class Honest:
     def change_key(self, number: int) -> None:
         """From now on it signs with the key of this number, which has signed nothing yet."""
         self.number = number
-        self.keeper.signing = Signing(self.keeper.own, None)
+        self.keeper.signing = SigningRule(self.keeper.own, None)
 
     def receive(self, heads: Iterable[SignedHead], speaker: int) -> None:
         self.keeper.received(heads, name_of(speaker))

@@ -32,7 +32,7 @@ from twinledger.server.ordering.fair_queue import Account
 from twinledger.server.ordering.pool import Pool
 from twinledger.server.ordering.proposer import Proposer
 from twinledger.server.ordering.replica import Replica
-from twinledger.server.ordering.screening.deferring import Deferring
+from twinledger.server.ordering.screening.deferring import SampleDeferrer
 from twinledger.server.peers.dialling import Dialling
 from twinledger.server.peers.transport import Transport
 from twinledger.simulation.process import SimulatedSignatures
@@ -84,7 +84,7 @@ class Led:
             replica=self.replica,
             limits=Limits,
             notifier=self.notifier,
-            screening=Mock(holds_pool=False, deferring=Deferring(self.pool)),
+            screening=Mock(holds_pool=False, deferring=SampleDeferrer(self.pool)),
             recheck_refused=settle_nothing,
         )
 

@@ -14,7 +14,9 @@ def shorten(set_attribute):
     set_attribute(snapshot_format, "TRAILING", 2)
     set_attribute(taking, "PRUNED_AT_ONCE", 10)
     for module in (content, install, taking):
-        set_attribute(module, "remembered", lambda _, height: range(max(height - 2, 0), height + 1))
+        set_attribute(
+            module, "remembered_blocks", lambda _, height: range(max(height - 2, 0), height + 1)
+        )
 
 
 if __name__ == "__main__":

@@ -4,7 +4,7 @@ import socket
 import subprocess
 import sys
 
-from twinledger.server.main import DRAIN_EVERY, Draining
+from twinledger.server.main import DRAIN_EVERY, DrainingReader
 
 READERS = """
 import asyncio, grpc
@@ -26,7 +26,7 @@ def test_the_bytes_of_handled_events_do_not_pile_up_and_grpc_always_finds_one() 
     with reading, writing:
         reading.setblocking(False)
         handled = list[bytes]()
-        reader = Draining(reading, lambda: handled.append(reading.recv(1)))
+        reader = DrainingReader(reading, lambda: handled.append(reading.recv(1)))
         for _ in range(2 * DRAIN_EVERY):
             writing.send(bytes(10))
             reader()
@@ -38,4 +38,4 @@ def test_the_bytes_of_handled_events_do_not_pile_up_and_grpc_always_finds_one() 
 def test_the_reader_of_the_installed_grpc_is_recognised() -> None:
     """In a process of its own, because gRPC remembers every loop."""
     done = subprocess.run([sys.executable, "-c", READERS], capture_output=True, check=True)
-    assert done.stdout.split() == [b"Draining"]
+    assert done.stdout.split() == [b"DrainingReader"]

@@ -20,10 +20,10 @@ def first_unexplained(calls: Iterable[Call]) -> int | None:
     by_key: dict[int, list[Call]] = {}
     for call in calls:
         by_key.setdefault(call.operation.key, []).append(call)
-    return next((key for key, group in sorted(by_key.items()) if not explained(group)), None)
+    return next((key for key, group in sorted(by_key.items()) if not has_linear_order(group)), None)
 
 
-def explained(calls: Iterable[Call]) -> bool:
+def has_linear_order(calls: Iterable[Call]) -> bool:
     """Returns whether the calls on one register have an order that respects time and values.
 
     A call that never returned may have taken effect at any time, or never. A read that never

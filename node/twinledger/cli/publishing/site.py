@@ -112,7 +112,7 @@ class Site:
     def reader(self) -> Iterator[MirrorReader]:
         """Yields the mirror's database. Raises BAD_REQUEST if twins may be hidden from the user."""
         with mirror_reader(self.connection, self.files) as mirror:
-            if not mirror.ask(lambda view: view.visibility.whole):
+            if not mirror.ask(lambda view: view.visibility.sees_all):
                 detail = (
                     f"only an admin or auditor manages public pages; {mirror.identity} is neither"
                 )

@@ -17,18 +17,18 @@ from twinledger.core.ledger.untrusted import excerpt
 
 def describe_duplicate(members: Sequence[Member]) -> str:
     """Describes a name or a key that occurs twice among the members; empty if none does."""
-    name = doubled([member.name for member in members])
+    name = first_duplicate([member.name for member in members])
     if name is not None:
         return f"the member {excerpt(name)} appears twice"
     # Admins and nodes must not share keys either: a key has one owner and one purpose.
     admins = [admin.public_key for member in members for admin in member.admins]
     nodes = [node for member in members for node in member.nodes]
     signing = [key for node in nodes for key in (node.witness_key, node.log_key)]
-    key = doubled([*admins, *signing])
+    key = first_duplicate([*admins, *signing])
     return "" if key is None else f"the key {key.hex()} appears twice"
 
 
-def doubled(values: Sequence[Any]) -> Any:
+def first_duplicate(values: Sequence[Any]) -> Any:
     """Returns the first value that occurs twice, or None if all are distinct."""
     seen: set[Any] = set()
     for item in values:

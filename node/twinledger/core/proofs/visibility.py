@@ -101,7 +101,7 @@ class ProofVisibility:
 
     def require_whole(self) -> None:
         """Raises ACCESS_DENIED unless the caller may read everything."""
-        if not self.visibility.whole:
+        if not self.visibility.sees_all:
             raise _denied("it is for admins and auditors")
 
     def require_state(self, key: bytes) -> None:
@@ -110,7 +110,7 @@ class ProofVisibility:
         Raises:
             LedgerError: ACCESS_DENIED, also for a key of no known kind; BAD_TWIN_ID.
         """
-        if self.visibility.whole:
+        if self.visibility.sees_all:
             return
         kind = kind_of(key, Code.ACCESS_DENIED)
         if kind.readers is Readers.EVERYONE:
@@ -129,7 +129,7 @@ class ProofVisibility:
 
     def require_no_neighbour(self, claim: StateClaim | PropertyClaim | AbsentClaim) -> None:
         """Refuses a proof of absence that discloses another key, unless the caller may read all."""
-        if self.visibility.whole:
+        if self.visibility.sees_all:
             return
         for raw in _absences(claim):
             if StateProof.decode(raw).end is End.OTHER_LEAF:
@@ -150,7 +150,7 @@ class ProofVisibility:
         return self._shows(height, effect_id)
 
     def _shows(self, height: int, key: int | bytes) -> bool:
-        if self.visibility.whole:
+        if self.visibility.sees_all:
             return True
         if height not in self._blocks:
             self._blocks[height] = self._judge_block(height)

@@ -69,7 +69,7 @@ class PageRow(NamedTuple):
     length: int
 
 
-class Packed(NamedTuple):
+class PackedFile(NamedTuple):
     """All that an operation says of a file: its root, its SHA-256 and the hours that it touches."""
 
     root: bytes
@@ -79,7 +79,7 @@ class Packed(NamedTuple):
 
 def write_file(
     leaves: Iterable[Leaf], write: Callable[[bytes], object], limits: FileLimits
-) -> Packed:
+) -> PackedFile:
     """Writes one or more leaves, ascending by key, with new salts.
 
     Raises:
@@ -101,10 +101,10 @@ def write_file(
         raise bad_segment("it exceeds a limit")
     digest.update(ending)
     write(ending)
-    return Packed(root, digest.digest(), sum(1 << part for part in parts if part < HOURS))
+    return PackedFile(root, digest.digest(), sum(1 << part for part in parts if part < HOURS))
 
 
-def pack(leaves: Iterable[Leaf], limits: FileLimits = SEGMENT) -> tuple[Packed, bytes]:
+def pack(leaves: Iterable[Leaf], limits: FileLimits = SEGMENT) -> tuple[PackedFile, bytes]:
     """Returns what `write_file` does, and the file."""
     pieces: list[bytes] = []
     return write_file(leaves, pieces.append, limits), b"".join(pieces)

@@ -51,7 +51,7 @@ class Visibility[State_co: StateView]:
     _access: dict[TwinId, Access | None] = field(default_factory=dict)
 
     @property
-    def whole(self) -> bool:
+    def sees_all(self) -> bool:
         """Whether nothing is hidden from the caller."""
         return self.reader.role in READ_ALL
 
@@ -64,12 +64,12 @@ class Visibility[State_co: StateView]:
 
     def shows(self, twin: TwinRecord) -> bool:
         """Returns whether the caller may read anything of a twin."""
-        return self.whole or self.access(twin).shows(self.reader)
+        return self.sees_all or self.access(twin).shows(self.reader)
 
     def knows(self, twin_id: TwinId) -> bool:
         """Returns whether a twin exists and is visible to the caller."""
         access = self._find(twin_id)
-        return access is not None and (self.whole or access.shows(self.reader))
+        return access is not None and (self.sees_all or access.shows(self.reader))
 
     def access(self, twin: TwinRecord) -> Access:
         """Returns the rules of a twin."""
@@ -77,7 +77,7 @@ class Visibility[State_co: StateView]:
 
     def reads(self, twin_id: TwinId, path: str) -> bool:
         """Returns whether the caller may read a path of a twin."""
-        return self.whole or self._may(twin_id, Permission.READ, path)
+        return self.sees_all or self._may(twin_id, Permission.READ, path)
 
     def reads_all_of(self, twin_id: TwinId) -> bool:
         """Returns whether the caller may read every path that a twin has or could have."""
@@ -89,7 +89,7 @@ class Visibility[State_co: StateView]:
 
         `twin_id` and `leaf_key` matter only if the kind's readers depend on a twin.
         """
-        if self.whole:
+        if self.sees_all:
             return True
         match kind.readers:
             case Readers.NOBODY_ELSE | Readers.APPROVAL_READERS:
@@ -115,7 +115,7 @@ class Visibility[State_co: StateView]:
     def follows(self, source_id: str, name: str, target_id: str) -> bool:
         """Returns whether the caller may read a relationship and see both of its twins."""
         source = TwinId(source_id)
-        return self.whole or (
+        return self.sees_all or (
             self.relates(source, name, target_id)
             and self.knows(source)
             and self.knows(TwinId(target_id))
@@ -127,7 +127,7 @@ class Visibility[State_co: StateView]:
 
     def update(self, update: pb.TwinUpdate) -> pb.TwinUpdate:
         """Returns an update as the caller may read it."""
-        if self.whole:
+        if self.sees_all:
             return update
         disclosed = disclose(update.operation, self)
         if disclosed == update.operation:
@@ -145,7 +145,7 @@ class Visibility[State_co: StateView]:
     def reads_approval(self, approval: ApprovalRecord) -> bool:
         """Returns whether the caller asked for or answered an approval, or may read all of it."""
         answers = [approval.asked, *(seat.answer for seat in approval.seats if seat.answer)]
-        if self.whole or any(answer.identity == self.reader.identity for answer in answers):
+        if self.sees_all or any(answer.identity == self.reader.identity for answer in answers):
             return True
         messages = approval.messages()
         # A twin that does not exist yet will belong to the asker's member.
@@ -199,7 +199,7 @@ class Visibility[State_co: StateView]:
 
     def sees_rule(self, twin_id: TwinId, path: str, subjects: Iterable[str]) -> bool:
         """Returns whether the caller administers a rule's path or is one of its subjects."""
-        if self.whole:
+        if self.sees_all:
             return True
         access = self._find(twin_id)
         reader = self.reader

@@ -47,12 +47,12 @@ def reads_inputs(view: View, twin_id: str, inputs: Inputs) -> bool:
         for relationship in (second.relationships if second else ())
     ]
     keys += [(source.twin_id, source.key) for source in inputs.sources]
-    return view.visibility.whole or all(view.visibility.reads(TwinId(a), b) for a, b in keys)
+    return view.visibility.sees_all or all(view.visibility.reads(TwinId(a), b) for a, b in keys)
 
 
 def reads_figures(view: View, row: Alarm) -> bool:
     """Returns whether the reader may have the figures of an alarm that it may see."""
-    return view.visibility.whole or reads_inputs(
+    return view.visibility.sees_all or reads_inputs(
         view, row.twin_id, inputs_for(view, row.twin_id, row.rule, row.rule_version)
     )
 
@@ -60,12 +60,12 @@ def reads_figures(view: View, row: Alarm) -> bool:
 def reads_event(view: View, row: Alarm) -> bool:
     """Returns whether the reader may read the events of an alarm's twin and name."""
     key = f"{EVENTS}/{row.name}"
-    return view.visibility.whole or view.visibility.reads(TwinId(row.twin_id), key)
+    return view.visibility.sees_all or view.visibility.reads(TwinId(row.twin_id), key)
 
 
 def sees_public(view: View, row: Alarm) -> bool:
     """Returns whether the reader may know of a row of the database."""
-    if view.visibility.whole or row.firings or not row.to_us:  # only readings give it a period
+    if view.visibility.sees_all or row.firings or not row.to_us:  # only readings give it a period
         return reads_event(view, row)
     inputs = inputs_for(view, row.twin_id, row.rule, row.rule_version)
     return reads_event(view, row) and (not is_guarded(inputs) or reads_figures(view, row))

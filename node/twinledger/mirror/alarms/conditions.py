@@ -219,7 +219,7 @@ def _last_closed(view: View, twin: TwinRecord, mark: Mark) -> RaisedAlarm | None
 
 def _is_hidden(view: View, twin: TwinRecord, watching: Iterable[Condition]) -> bool:
     """Returns whether the reader could miss an alarm or a mark, whether or not there is one."""
-    if view.visibility.whole:
+    if view.visibility.sees_all:
         return False
     denied = view.visibility.access(twin).policy.paths_with(Effect.REVOKE)
     paths = [EVENTS, *(key for key in denied if key.startswith(f"{EVENTS}/"))]
@@ -232,7 +232,7 @@ def _is_hidden(view: View, twin: TwinRecord, watching: Iterable[Condition]) -> b
 
 def _reads(view: View, twin: TwinRecord, version: str) -> bool:
     """Returns whether the reader could tell that the inputs of a rule are missing or stale."""
-    if view.visibility.whole:
+    if view.visibility.sees_all:
         return True
     inputs = access.inputs_for(view, twin.twin_id, *split_version_name(version))
     return access.reads_inputs(view, twin.twin_id, inputs)

@@ -145,7 +145,7 @@ def doubts(view: View, stores: list[Store], twin_id: str | None, rule: str | Non
         query = f"SELECT 1 FROM episode_tracks WHERE {where} AND backlog != '' LIMIT 1"
         if store.head.unchecked and all_rows(store.connection, query, *wanted.values()):
             notes.append(UNDER_WAY)
-        if store.is_private or twin_id or not view.visibility.whole:
+        if store.is_private or twin_id or not view.visibility.sees_all:
             only = "1 = 1" if store.is_private or twin_id else access.IS_GUARDED
             query = f"""SELECT twin_id, rule, rule_version FROM episode_tracks WHERE {where}
                 AND {only}
@@ -162,7 +162,7 @@ def _blind_spots(view: View, store: Store, tracks: list[tuple[str, str, int]]) -
         WHERE twin_id = ? AND rule = ? AND NOT as_recorded AND state = '{State.UNKNOWN}'"""
     reasons: dict[str, dict[str, None]] = {}
     for twin_id, rule, version in tracks:
-        if not (view.visibility.whole or view.visibility.knows(TwinId(twin_id))):
+        if not (view.visibility.sees_all or view.visibility.knows(TwinId(twin_id))):
             continue
         inputs = access.inputs_for(view, twin_id, rule, version)
         if not inputs.condition.names:

@@ -239,7 +239,7 @@ def _subjects(
     for store in stores:
         for track in map(Track.of_row, all_rows(store.connection, query, *key)):
             refuse_when_late(view.connection)
-            if view.visibility.whole or view.visibility.knows(TwinId(track.twin_id)):
+            if view.visibility.sees_all or view.visibility.knows(TwinId(track.twin_id)):
                 subjects[track.twin_id] = _Subject(store, track)
     if len(subjects) > TWINS_MAX:
         raise LedgerError(Code.ANSWER_TOO_LARGE, f"{rule} has over {TWINS_MAX:,} twins; name one")

@@ -202,7 +202,7 @@ class PublicRows:
 
     def _may_hide(self) -> bool:
         look = partial(self.view.row, select(_ROWS.rule).where(_IS_GUARDED).limit(1))
-        return not self.view.visibility.whole and bool(self.view.once(PublicRows, look))
+        return not self.view.visibility.sees_all and bool(self.view.once(PublicRows, look))
 
     def _visible(self, where: AlarmFilter, position: Key | None, *more: Sql) -> Iterator[Entry]:
         view = self.view

@@ -99,7 +99,9 @@ def outlook(view: View, where: Filter = EVERY_TWIN, limit: int = TROUBLED_MAX) -
         if silences.watching(view, twin) and silences.of_twin(view, twin):
             silent.append(twin_id)
     has_twins = bool(Selection.of(view, EVERY_TWIN).count(1))
-    return Outlook(has_twins, has_rules, view.visibility.whole, examined == len(suspects), silent)
+    return Outlook(
+        has_twins, has_rules, view.visibility.sees_all, examined == len(suspects), silent
+    )
 
 
 def _watched(view: View) -> dict[_Inputs, _Bound]:

@@ -129,7 +129,7 @@ def _candidates(view: View, *, only_open: bool, waiting: bool, twin_id: str | No
         of_twin = select(_TWINS.approval).where(_TWINS.twin_id == names.twin_id(twin_id))
         as_part = select(_HAND_OVERS.approval).where(_HAND_OVERS.twin_id == twin_id)
         query = query.where(_APPROVALS.number.in_(of_twin.union_all(as_part)))
-    return query if view.visibility.whole else query.where(_may_be_readable(view))
+    return query if view.visibility.sees_all else query.where(_may_be_readable(view))
 
 
 def _has_seat(condition: Sql) -> Sql:
@@ -222,7 +222,7 @@ def _summary(view: View, record: ApprovalRecord) -> ApprovalSummary:
 
 
 def _may_learn_of_changes(view: View, record: ApprovalRecord) -> bool:
-    is_asked = view.visibility.whole or record.seat_of(view.reader) is not None
+    is_asked = view.visibility.sees_all or record.seat_of(view.reader) is not None
     return is_asked or all(view.visibility.knows(twin_id) for twin_id in record.twins)
 
 

@@ -146,7 +146,7 @@ class Draft:
         key = private_leaf_key(series).encode()
         proof = chain.twin_property(twin_id, key, height).proof
         may = self._rights.visibility
-        if proof and (may.whole or may.reads_all_of(twin_id) or proof.end is End.EMPTY):
+        if proof and (may.sees_all or may.reads_all_of(twin_id) or proof.end is End.EMPTY):
             return proof.encode(), {}
         (value,) = state_claim(self._builder, [private_twin_key(twin_id)], height).values
         if value.value is not None:

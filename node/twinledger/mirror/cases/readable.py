@@ -142,7 +142,7 @@ def _events(view: View, twin_id: TwinId, table: Table) -> Subquery:
 def updates(view: View, twin_id: TwinId) -> Subquery:
     """Returns a twin's `updates`; if any of it is hidden, those of readable changes and events."""
     query = select(schema.updates).filter_by(twin_id=twin_id)
-    if view.visibility.whole or view.visibility.reads_all_of(twin_id):
+    if view.visibility.sees_all or view.visibility.reads_all_of(twin_id):
         return query.subquery()
     tables = (changes(view), alarms(view, twin_id), closings(view, twin_id))
     versions = union(

@@ -32,7 +32,7 @@ IS_OWN: Final = and_(_FIRINGS.related_id.is_(None), ~_NOTICE.exists())
 
 def is_readable(view: View) -> Sql:
     """Returns the condition that the reader may read all that a firing says something about."""
-    if view.visibility.whole:
+    if view.visibility.sees_all:
         return true()
     link = _INPUTS.path + "/" + _FIRINGS.related_id
     hidden_link = select(_INPUTS.path).where(

@@ -105,13 +105,13 @@ class _Transaction:
             height=row.height,
             transaction_index=row.transaction_index,
             transaction_id=bytes.fromhex(transaction.transaction_id),
-            authors=authors or tuple(transaction.authors.split() * view.visibility.whole),
+            authors=authors or tuple(transaction.authors.split() * view.visibility.sees_all),
             effects=tuple(
                 FiringEffect(TwinUpdate.from_message(update), describe(update.operation, done=True))
                 for update in history.disclosed(view, self._effects(row))
             ),
             code=row.code,
-            detail=(row.detail or "") if view.visibility.whole else "",
+            detail=(row.detail or "") if view.visibility.sees_all else "",
             condition=_condition(definition),
             inputs=why.inputs,
             corrections=corrections,

@@ -250,7 +250,7 @@ class Search:
 
     def _counts(self, source: Sql, key: Sql, target: Sql | None = None) -> Iterator[Sql]:
         """Yields the conditions that a relationship is visible and existed at the moment."""
-        if not self.view.visibility.whole:
+        if not self.view.visibility.sees_all:
             yield rights.reads(self.view, source, key)
             if target is not None:
                 yield rights.sees(self.view, target)

@@ -185,7 +185,7 @@ def transactions(
 ) -> Page[Transaction]:
     """Returns a block's transactions in order. Raises ACCESS_DENIED, BLOCK_NOT_FOUND or PRUNED."""
     check_limit(limit)
-    if not view.visibility.whole:
+    if not view.visibility.sees_all:
         raise LedgerError(Code.ACCESS_DENIED, "a block's transactions are for admins and auditors")
     paging = Paging.resume(view, after, ("block", height), int)
     summary = block(view, height)
@@ -214,12 +214,12 @@ def transaction(view: View, transaction_id: bytes) -> Transaction:
         .order_by(_TRANSACTIONS.height, _TRANSACTIONS.transaction_index)
         .limit(1)
     )
-    if row is None or not (view.visibility.whole or _signed_by_own_member(view, row.authors)):
+    if row is None or not (view.visibility.sees_all or _signed_by_own_member(view, row.authors)):
         raise LedgerError(Code.TRANSACTION_NOT_FOUND, transaction_id.hex())
     transaction = _transaction(view, row, block(view, row.height).time_us)
     # One trigger transaction names the twins of many members, and an effect gives its id away.
     is_trigger = any(event.kind is EventKind.RULE_TRIGGERED for event in transaction.events)
-    if is_trigger and not view.visibility.whole:
+    if is_trigger and not view.visibility.sees_all:
         raise LedgerError(Code.TRANSACTION_NOT_FOUND, transaction_id.hex())
     return transaction
 
@@ -234,7 +234,7 @@ def _summary(view: View, row: Row[Any]) -> BlockSummary:
         row.height,
         row.time_us,
         bytes.fromhex(row.hash),
-        row.transactions if view.visibility.whole else None,
+        row.transactions if view.visibility.sees_all else None,
         tuple(row.certified_by.split()),
         BlockHeader.decode(row.header),
     )
@@ -243,7 +243,7 @@ def _summary(view: View, row: Row[Any]) -> BlockSummary:
 def _transaction(view: View, row: Row[Any], block_time_us: int) -> Transaction:
     receipt = Receipt.decode(row.receipt)
     authors = tuple(row.authors.split())
-    readable = view.visibility.whole or view.reader.identity in authors
+    readable = view.visibility.sees_all or view.reader.identity in authors
     content = body_of(row.signed) if readable else None
     operations = () if content is None else tuple(content[1].operations)
     return Transaction(
@@ -283,7 +283,7 @@ def _attempts(view: View, query: Select[Any]) -> tuple[ApprovalAttempt, ...]:
     return tuple(
         ApprovalAttempt(
             *(row.approval, row.executed, row.height, row.block_time_us, row.code),
-            (row.detail or "") if view.visibility.whole else "",
+            (row.detail or "") if view.visibility.sees_all else "",
         )
         for row in view.rows(query)
     )
@@ -296,7 +296,7 @@ def _failures(view: View, row: Row[Any], receipt: Receipt) -> list[Refusal]:
     table, index = schema.firings.c, row.transaction_index
     query = select(table.code, table.position, table.detail).where(table.code.is_not(None))
     return [
-        Refusal(index, code, position, "", (detail or "") if view.visibility.whole else "")
+        Refusal(index, code, position, "", (detail or "") if view.visibility.sees_all else "")
         for code, position, detail in view.rows(
             query.where(table.height == row.height, table.transaction_index == index)
         )

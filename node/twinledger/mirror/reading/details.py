@@ -75,7 +75,7 @@ def get(view: View, twin_id: str, *, time_us: int | None = None) -> TwinDetail:
     outgoing = [_link(twin.twin_id, part) for part in _under(parts, RELATIONSHIP_PREFIX)]
     incoming = _incoming(moment, twin.twin_id)
     partial = not readable.issuperset(keys)
-    if time_us is not None and not view.visibility.whole:
+    if time_us is not None and not view.visibility.sees_all:
         partial = get(view, twin_id).partial  # or it would tell when a hidden value was observed
     return TwinDetail(
         id=twin.twin_id,

@@ -68,7 +68,7 @@ def _counts_by_model(view: View) -> Counter[str]:
     twin = alias(schema.twins, "twins_by_model").c
     stored = select(counts.model, func.sum(counts.count)).group_by(counts.model)
     counted = select(twin.model, func.count()).group_by(twin.model)
-    if view.visibility.whole:
+    if view.visibility.sees_all:
         terms: list[tuple[int, Select[Any]]] = [(1, stored)]
     elif (exceptions := rights.exceptions(view)) is None:
         counted = counted.where(twin.twin_id.in_(rights.candidates(view)))

@@ -146,7 +146,7 @@ def timeline(
 
 
 def _may_be_until(view: View, until_us: int | None) -> Sql:
-    if until_us is None or not view.visibility.whole:  # others may not learn a withheld time
+    if until_us is None or not view.visibility.sees_all:  # others may not learn a withheld time
         return true()
     return or_(_is_until(until_us), _UPDATES.kind == EventKind.SAMPLES_RECORDED.value)
 
@@ -255,10 +255,10 @@ def recent(view: View, *, limit: int = 10) -> tuple[HistoryEntry, ...]:
     check_limit(limit)
     view = view.briefly()
     query = _locations().where(_UPDATES.height <= view.height, rights.sees(view, _UPDATES.twin_id))
-    if not view.visibility.whole:
+    if not view.visibility.sees_all:
         query = query.where(_UPDATES.height > view.height - BLOCKS_EXAMINED)
     newest = query.order_by(*(column.desc() for column in _POSITION))
-    rows = view.rows(newest.limit(limit if view.visibility.whole else PAGE_MAX))
+    rows = view.rows(newest.limit(limit if view.visibility.sees_all else PAGE_MAX))
     updates = map(TwinUpdate.from_message, islice(disclosed(view, _read(view, rows)), limit))
     return tuple(_entries(view, TwinId(update.twin_id), [update])[0] for update in updates)
 
@@ -379,7 +379,7 @@ def disclosed(view: View, updates: Iterable[pb.TwinUpdate]) -> Iterator[pb.TwinU
     """Yields the updates of which the reader may read anything, redacted."""
     visibility = view.visibility
     for update in updates:
-        if visibility.whole or visibility.knows(TwinId(update.twin_id)):
+        if visibility.sees_all or visibility.knows(TwinId(update.twin_id)):
             readable = visibility.update(update)
             if readable.HasField("operation"):
                 yield readable

@@ -91,7 +91,9 @@ def last_active_us(view: View) -> int:
     """Returns the time of the newest block, skipping empty ones if the reader may know of them."""
     block = schema.blocks.c
     query = select(block.time_us).where(block.height <= view.height, block.transactions > 0)
-    rows = view.rows(query.order_by(block.height.desc()).limit(1)) if view.visibility.whole else ()
+    rows = (
+        view.rows(query.order_by(block.height.desc()).limit(1)) if view.visibility.sees_all else ()
+    )
     return int(rows[0].time_us) if rows else chain.block(view, view.height).time_us
 
 
@@ -124,7 +126,7 @@ def rates(
     result = []
     for index in range(periods):
         from_us, (blocks, *rest) = first_us + index * every_us, sums.get(index, [0] * 4)
-        disclosed = [count if view.visibility.whole else None for count in rest]
+        disclosed = [count if view.visibility.sees_all else None for count in rest]
         result.append(Rate(from_us, from_us + every_us, blocks, *disclosed))
     return tuple(result)
 
@@ -138,7 +140,7 @@ def _counts(view: View, agreed: Consortium) -> Counts:
         return int(view.scalar(select(func.count()).select_from(table).where(*where)))
 
     def readable(twin_id: Sql, key: Sql) -> list[Sql]:
-        if view.visibility.whole:
+        if view.visibility.sees_all:
             return []
         return [twin_id.in_(rights.candidates(view)), rights.reads(view, twin_id, key)]
 
@@ -170,7 +172,7 @@ def _counts(view: View, agreed: Consortium) -> Counts:
 def _retired_twins(view: View) -> int:
     counts = schema.twin_counts.c
     twin = alias(schema.twins, "retired_twins").c
-    if view.visibility.whole:
+    if view.visibility.sees_all:
         return int(view.scalar(select(_sum(counts.count)).where(counts.retired)))
     visible = twin.twin_id.in_(rights.candidates(view)), rights.sees(view, twin.twin_id)
     return int(view.scalar(select(func.count(twin.twin_id)).where(twin.retired, *visible)))

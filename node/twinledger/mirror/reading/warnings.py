@@ -291,7 +291,7 @@ def _is_held(scope: Selection, path: str) -> bool:
             if _has_row(scope, twin_id, literal(key), true()):
                 return True
     if (
-        scope.view.visibility.whole
+        scope.view.visibility.sees_all
         and scope.models is None
         and typed_lookups.in_use(scope.view, path)
     ):

@@ -102,7 +102,7 @@ def try_rule(
     report = Report(Condition(definition), member, each_sample, limit, view.history_from, protocol)
     replay = _Replay(view, report, period, added_height or INT_MAX, as_recorded=as_recorded)
     if twin_id is None and (models := _models(view, definition)) is not None:
-        report.sees_all, report.migrated = view.visibility.whole, _migrated(view, models, period)
+        report.sees_all, report.migrated = view.visibility.sees_all, _migrated(view, models, period)
     for tried_id in _twin_ids(view, definition, twin_id):
         if not replay.add_twin(view.twin(tried_id).twin_id):
             break

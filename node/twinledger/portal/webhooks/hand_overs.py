@@ -101,7 +101,9 @@ def is_announced(view: View, twin_id: str, height: int) -> bool:
 
 def _may_hide(view: View, passage: Passage) -> bool:
     is_giver = passage.entry.kind in _MOVES and passage.entry.giver == view.reader.member
-    return is_giver and not view.visibility.whole and passage.update.new_owner != view.reader.member
+    return (
+        is_giver and not view.visibility.sees_all and passage.update.new_owner != view.reader.member
+    )
 
 
 def _was_shown(view: View, passage: Passage) -> bool:

@@ -81,7 +81,7 @@ class Entitled:
 
 def horizon(view: View, cursor: Cursor, kinds: Sequence[EventKind] | None) -> Cursor | None:
     """Returns the last transaction that one batch can examine; None if it can examine all."""
-    if view.visibility.whole:
+    if view.visibility.sees_all:
         return None
     row = view.row(_updates_after(cursor, view.height, kinds).offset(UPDATES_EXAMINED - 1).limit(1))
     return row and Cursor(row.height, row.transaction_index)
@@ -96,7 +96,7 @@ def of_updates(
 ) -> tuple[list[tuple[Cursor, Loss]], Cursor]:
     """Returns the transactions between two cursors with a loss, and how far it has looked."""
     cursor, end = between
-    if view.visibility.whole:
+    if view.visibility.sees_all:
         return [], end
     query = _updates_after(cursor, end.height, kinds).where(
         tuple_(*_TRANSACTION) <= sql_position(end.height, end.index)
@@ -135,7 +135,7 @@ def of_approval(
     view: View, hook: Hook, entitled: Entitled, number: int, height: int
 ) -> Loss | None:
     """Returns whether an approval's event in a block is lost."""
-    record = None if view.visibility.whole else find_approval(view.state, number)
+    record = None if view.visibility.sees_all else find_approval(view.state, number)
     if record is None or view.visibility.reads_approval(record):
         return None
     if not hook.is_for(with_parts(record.twins, record.messages())):

@@ -83,7 +83,7 @@ def _away(view: View) -> Select[Any]:
 
 def notice(transfer: Row[Any], view: View) -> dict[str, object] | None:
     """Returns the data of a transfer's event, or None if the twin was hidden from the reader."""
-    if not (view.visibility.whole or _was_shown(view, transfer)):
+    if not (view.visibility.sees_all or _was_shown(view, transfer)):
         return None
     return {
         "twin": transfer.twin_id,
@@ -91,7 +91,7 @@ def notice(transfer: Row[Any], view: View) -> dict[str, object] | None:
         "version": transfer.version,
         "cursor": Cursor(transfer.height, transfer.transaction_index),
         "approval": transfer.approval,
-        "events_may_be_missing": not view.visibility.whole,
+        "events_may_be_missing": not view.visibility.sees_all,
     }
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Final, TypeAlias
 
 from twinledger.core.consortium.heads import Question
-from twinledger.core.consortium.heads.gathering import Gathering
+from twinledger.core.consortium.heads.gathering import CertificateGatherer
 from twinledger.core.consortium.witnesses import Certificate, WitnessSet, check_certificate
 from twinledger.core.ledger.errors import LedgerError
 from twinledger.core.ledger.trees.history_proof import decode_path
@@ -41,7 +41,7 @@ class HeadQueries:
     _barrier: int | None = None
     _barrier_since_s: float = 0.0
 
-    async def missed(self, gathering: Gathering) -> AsyncIterator[Certificate]:
+    async def missed(self, gathering: CertificateGatherer) -> AsyncIterator[Certificate]:
         """Yields the certificates of the changes that this node waits for, sizes ascending.
 
         A node that was offline may have missed hundreds. After ``patience_s`` it fetches them all.

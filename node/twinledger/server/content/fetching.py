@@ -49,7 +49,7 @@ class SourceError(LedgerError):
 
 
 @dataclass(slots=True, kw_only=True)
-class Copying:
+class CopyAttempt:
     """One attempt to copy a version from one holder.
 
     Attributes:
@@ -103,7 +103,7 @@ class Fetcher:
 
         async def ask(holder: MemberName) -> Attempt:
             try:
-                is_complete = await self._take_turn(Copying(reference=reference, source=holder))
+                is_complete = await self._take_turn(CopyAttempt(reference=reference, source=holder))
             except SourceError as error:
                 reasons[holder] = error.code
                 return Attempt.FAULTY
@@ -114,7 +114,7 @@ class Fetcher:
         ):
             raise _unobtainable(reference, reasons)
 
-    async def copy(self, copying: Copying) -> None:
+    async def copy(self, copying: CopyAttempt) -> None:
         """Copies what this node lacks of a version from one holder, and makes it durable.
 
         Raises:
@@ -124,7 +124,7 @@ class Fetcher:
         while not await self._take_turn(copying):
             pass
 
-    async def _take_turn(self, copying: Copying) -> bool:
+    async def _take_turn(self, copying: CopyAttempt) -> bool:
         """Copies as `copy` does, but a slow holder's turn ends. Returns whether all is here."""
         holdings, reference = self.holdings, copying.reference
         async with self.held.writing(reference):
@@ -152,21 +152,21 @@ class Fetcher:
         others = [m.name for m in load_consortium(state).members if m.name != self.holdings.member]
         return [member for member in others if may_hold(content, member, version.number)]
 
-    async def _require_permit(self, copying: Copying) -> None:
+    async def _require_permit(self, copying: CopyAttempt) -> None:
         """Checks after every block that this member may still hold the version."""
         holdings = self.holdings
         if copying.permitted_at != holdings.notifier.height:
             copying.permitted_at = holdings.notifier.height
             await holdings.check(copying.reference.member, partial(self._permit, copying))
 
-    def _permit(self, copying: Copying, state: ChainReader) -> None:
+    def _permit(self, copying: CopyAttempt, state: ChainReader) -> None:
         require_peer(state, copying.reference, self.holdings.member, copying.staged)
 
-    def _begin(self, copying: Copying, header: bytes) -> Item:
+    def _begin(self, copying: CopyAttempt, header: bytes) -> Item:
         permit = partial(self._permit, copying)
         return self.held.begin(copying.reference, header, copying.staged, permit)
 
-    def _resume(self, copying: Copying) -> Item | None:
+    def _resume(self, copying: CopyAttempt) -> Item | None:
         """Returns the item that an earlier attempt left, with its staging renewed. Blocks."""
         store = self.holdings.store
         try:
@@ -188,7 +188,7 @@ class Fetcher:
         return [index for index in range(count) if not await run(party, _is_intact, item, index)]
 
     async def _receive(
-        self, copying: Copying, item: Item | None, damaged: list[int]
+        self, copying: CopyAttempt, item: Item | None, damaged: list[int]
     ) -> Item | None:
         """Returns the item with all its chunks; None if the holder's turn has ended before."""
         copying.began_s = time.monotonic()
@@ -218,7 +218,7 @@ class Fetcher:
         return item
 
     async def _next(
-        self, copying: Copying, parts: AsyncIterator[FetchContentResponse], kind: str
+        self, copying: CopyAttempt, parts: AsyncIterator[FetchContentResponse], kind: str
     ) -> bytes:
         """Returns the holder's next part, which must be of this kind."""
         try:
@@ -231,7 +231,7 @@ class Fetcher:
         return part.header if kind == "header" else part.chunk
 
     async def _store[Result, *Arguments](
-        self, copying: Copying, write: Callable[[*Arguments], Result], *arguments: *Arguments
+        self, copying: CopyAttempt, write: Callable[[*Arguments], Result], *arguments: *Arguments
     ) -> Result:
         """Stores a part, which the store checks."""
         try:

@@ -25,7 +25,7 @@ Requests = AsyncIterator[pb.StageContentRequest]
 
 
 @dataclass(slots=True)
-class Staging:
+class StagingCall:
     """One call that stages content."""
 
     holdings: Holdings

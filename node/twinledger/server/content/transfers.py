@@ -13,7 +13,7 @@ from twinledger.server.content.held import HeldVersions
 from twinledger.server.content.policy import ContentPolicy
 from twinledger.server.replication.channels import HolderChannels, Lane
 from twinledger.server.replication.holdings import Holdings
-from twinledger.server.replication.offering import Offering
+from twinledger.server.replication.offering import StagedOffers
 from twinledger.server.resources import Resources
 from twinledger.system.rpc import cancel_and_wait
 from twinledger.v1.content_service_pb2 import StageContentResponse
@@ -53,7 +53,7 @@ class Transfers:
         """
         holdings, reference = self._holdings, staged.reference
         item = await holdings.run(reference.member, holdings.store.open, reference)
-        offering = Offering(
+        offering = StagedOffers(
             channels=self._channels,
             request=lambda: OfferContentRequest(
                 hello=self._hello(),

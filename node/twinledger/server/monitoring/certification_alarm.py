@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from typing import Final, Protocol, Self
 
 from twinledger.core.consortium.heads import HeadKeeper
-from twinledger.core.consortium.heads.gathering import Gathering
+from twinledger.core.consortium.heads.gathering import CertificateGatherer
 from twinledger.core.consortium.rules import default_quorum
 from twinledger.core.ledger.catalogue.steps import Step
 
@@ -57,7 +57,7 @@ class Stall:
     """How many members may be hostile: f."""
 
     @classmethod
-    def of(cls, gathering: Gathering, height: int) -> Self:
+    def of(cls, gathering: CertificateGatherer, height: int) -> Self:
         """Returns what the next certificate lacks."""
         witnesses = gathering.witnesses
         silent = gathering.silent()

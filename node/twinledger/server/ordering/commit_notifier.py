@@ -119,10 +119,10 @@ class CommitNotifier[Outcome]:
                 raise LedgerError(Code.STOPPING, "this node is shutting down")
             await self._advanced.wait()
 
-    async def reached_within(self, height: int, seconds: float) -> None:
+    async def reached_within(self, height: int, timeout_seconds: float) -> None:
         """Waits as `reached` does, but raises HEIGHT_NOT_REACHED after `timeout_seconds`."""
         try:
-            async with asyncio.timeout(seconds):
+            async with asyncio.timeout(timeout_seconds):
                 await self.reached(height)
         except TimeoutError:
             detail = f"it has executed {self.height} of {height}"

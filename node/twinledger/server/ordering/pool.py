@@ -347,7 +347,7 @@ class Pool:
             taken.append(pending)
         return taken
 
-    def take_these(self, wanted: Sequence[Pending]) -> list[Pending]:
+    def take_out_of_turn(self, wanted: Sequence[Pending]) -> list[Pending]:
         """Takes the `wanted` transactions that still wait, as `take` does but out of turn."""
         waiting = set(self._unhanded) if wanted else ()
         taken = [self._pending[pending.id] for pending in wanted if pending.id in waiting]

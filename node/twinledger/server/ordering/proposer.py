@@ -42,7 +42,7 @@ _TRAVEL_S: Final = 0.02
 logger = logging.getLogger(__name__)
 
 
-class _Proposed(NamedTuple):
+class _ProposedBlock(NamedTuple):
     """A block that this node made as a leader."""
 
     leadership: tuple[int, str] | None
@@ -70,7 +70,7 @@ class Proposer:
     _forwarder: Forwarder = field(init=False)
     _has_work: asyncio.Event = field(default_factory=asyncio.Event)
     """Set when the pool may have to be screened or forwarded."""
-    _in_flight: list[_Proposed] = field(default_factory=list)
+    _in_flight: list[_ProposedBlock] = field(default_factory=list)
     _travel_timer: asyncio.TimerHandle | None = None
 
     def __post_init__(self) -> None:
@@ -141,7 +141,7 @@ class Proposer:
             # They stay in the pool. The next executed block or change of leader calls `wake`.
             self.pool.requeue((pending.id for pending in batch), self.pool.leadership)
             return False
-        block = _Proposed(
+        block = _ProposedBlock(
             leadership=self.pool.leadership,
             height=self.replica.core.last_index,
             work=sum(pending.work for pending in batch),

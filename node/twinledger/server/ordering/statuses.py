@@ -61,7 +61,7 @@ SubmissionStatus = Settled | Expired | Waiting
 Locations = dict[TransactionId, Location]
 
 
-class Locating:
+class TransactionLocator:
     """Finds the blocks of transactions without reading the disk on the event loop.
 
     Each read of the disk hands the interpreter to another thread. On a busy node the loop would

@@ -48,11 +48,11 @@ from twinledger.server.ordering.proposer import Proposer
 from twinledger.server.ordering.screening.screen import Refusals, Screening
 from twinledger.server.ordering.statuses import (
     Expired,
-    Locating,
     Locations,
     Outcome,
     Settled,
     SubmissionStatus,
+    TransactionLocator,
     Waiting,
 )
 from twinledger.server.storage.chain.store import ChainStore
@@ -142,11 +142,11 @@ class Submission:
     """Held across a turn of the event loop, so that each admits one piece of a batch, however
     many streams are open. Longer turns would delay the heartbeats until another leader is elected.
     """
-    _locating: Locating = field(init=False)
+    _locator: TransactionLocator = field(init=False)
 
     def __post_init__(self) -> None:
         self._complete_from_us = self.block_time_us
-        self._locating = Locating(self.chain)
+        self._locator = TransactionLocator(self.chain)
 
     def preparing(self, raws: Sequence[bytes], caller: Account) -> AbstractContextManager[None]:
         """Starts preparing transactions ahead of `submit`; unstarted work ends with the context."""
@@ -169,7 +169,7 @@ class Submission:
         reservations = deque(reserved or [0] * len(raws))
         try:
             prepared = await self.preparation.prepared(raws, caller)
-            async with self._locating.following(_expiries(prepared), caller.party) as locations:
+            async with self._locator.following(_expiries(prepared), caller.party) as locations:
                 statuses = await self._submit_all(prepared, locations, caller, reservations)
         finally:
             self.pool.release(caller, sum(reservations))
@@ -235,7 +235,7 @@ class Submission:
         await self.notifier.reached(max(committed, term_start) if has_other_copy else term_start)
         refusals = list[tuple[int, LedgerError]]()
         screened_at = self.screening.progress
-        async with self._locating.following(_expiries(prepared)) as locations:
+        async with self._locator.following(_expiries(prepared)) as locations:
             screened_out = await self.screening.refusals(
                 _not_in_blocks(prepared, locations), follower
             )
@@ -288,7 +288,7 @@ class Submission:
         """Settles the transactions that a block holds, and those that its time has expired."""
         header = execution.header
         self.block_time_us = header.time_us
-        self._locating.executed(header.height, execution.consumed)
+        self._locator.executed(header.height, execution.consumed)
         self.screening.executed(execution)
         async for expired in in_pieces(self.pool.expired(header.time_us)):
             for pending in expired:

@@ -42,7 +42,7 @@ async def with_progress[Progress](
 
 
 @dataclass(slots=True, kw_only=True)
-class Offering:
+class StagedOffers:
     """The offers of one staged version."""
 
     channels: HolderChannels

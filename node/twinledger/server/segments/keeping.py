@@ -17,8 +17,8 @@ from twinledger.server.segments.exchange import Exchange
 from twinledger.server.segments.held import HeldSegments, Source
 from twinledger.server.segments.lone_clock import LoneClock
 from twinledger.server.segments.policy import SegmentPolicy
-from twinledger.server.segments.serving import Serving
-from twinledger.server.segments.staging import Staging
+from twinledger.server.segments.serving import SegmentCalls
+from twinledger.server.segments.staging import SegmentStager
 from twinledger.server.storage.content.segment_files import DayId
 from twinledger.v1.operator_service_pb2 import HeldSeries
 
@@ -49,8 +49,8 @@ class Segments:
         )
         self.policy = SegmentPolicy(exchange, resources.keys.witness)
         self.statements = self.policy.replicator.statements
-        self.staging = Staging(exchange, self.policy.days)
-        self.serving = Serving(holdings, held, exchange, self.policy)
+        self.staging = SegmentStager(exchange, self.policy.days)
+        self.serving = SegmentCalls(holdings, held, exchange, self.policy)
 
     async def obtain(self, collection: str, day: int) -> None:
         """Waits briefly until this node has tried to fetch all that is committed of a day."""

@@ -25,7 +25,7 @@ from twinledger.v1 import segment_service_pb2 as pb
 
 
 @dataclass(slots=True)
-class Serving:
+class SegmentCalls:
     """The calls of one node. Used by the event loop only."""
 
     holdings: Holdings
@@ -42,7 +42,7 @@ class Serving:
         def page(state: ChainReader) -> pb.ListSegmentsResponse:
             visibility = visibility_of(caller, state)
             collection = find_collection(state, day.collection)
-            is_allowed = visibility.whole or reads_collection(visibility.reader, collection)
+            is_allowed = visibility.sees_all or reads_collection(visibility.reader, collection)
             if day.collection and not is_allowed:  # an empty name is everybody's SERIES_NOT_BOUND
                 raise LedgerError(Code.ACCESS_DENIED, "only its readers may list a collection")
             self.held.require(state, day)
@@ -117,7 +117,7 @@ class Serving:
         """Returns the statement of each holder."""
 
         def permit(state: ChainReader) -> None:
-            if (visibility := visibility_of(caller, state)).whole:
+            if (visibility := visibility_of(caller, state)).sees_all:
                 return
             twin_id = visibility.load(names.twin_id(request.twin_id)).twin_id
             for series in private_series_of(state, twin_id):

@@ -19,7 +19,7 @@ from twinledger.core.segments.files import SEAL, SEGMENT
 from twinledger.core.twins.operations.segments import check_commit, check_seal
 from twinledger.server.calls.authentication import Caller
 from twinledger.server.replication.channels import NEXT_ANSWER_S, Lane
-from twinledger.server.replication.offering import Offering, with_progress
+from twinledger.server.replication.offering import StagedOffers, with_progress
 from twinledger.server.replication.uploads import next_request, require_expiry, wanted_copies
 from twinledger.server.segments.exchange import Exchange, party_of
 from twinledger.server.segments.repairing import Days
@@ -33,7 +33,7 @@ _SEARCHING_S: Final = 1.0
 
 
 @dataclass(slots=True)
-class Staging:
+class SegmentStager:
     """The stagings of one node. Used by the event loop only."""
 
     exchange: Exchange
@@ -135,10 +135,10 @@ class Staging:
         self.exchange.held.opened(copy)
         self.exchange.copies.accept(copy)
 
-    def _offering(self, staged: pb.StagedSegment) -> Offering:
+    def _offering(self, staged: pb.StagedSegment) -> StagedOffers:
         exchange = self.exchange
         chunks = staged.size // CHUNK_BYTES
-        return Offering(
+        return StagedOffers(
             channels=exchange.channels,
             request=lambda: OfferSegmentRequest(
                 hello=exchange.hello(), staged=staged, min_height=exchange.holdings.notifier.height

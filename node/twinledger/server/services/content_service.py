@@ -28,7 +28,7 @@ from twinledger.core.twins.visibility import Visibility
 from twinledger.server.calls.authentication import Caller, visibility_of
 from twinledger.server.calls.methods import FIELDS, LISTS, MAX_PAGE, Audience, error_message, rpc
 from twinledger.server.content.authorization import load_content, require_reader
-from twinledger.server.content.staging import Requests, Staging
+from twinledger.server.content.staging import Requests, StagingCall
 from twinledger.server.content.store_diff import TwinPath
 from twinledger.server.content.transfers import Transfers
 from twinledger.server.replication.holdings import Holdings
@@ -68,7 +68,7 @@ class ContentService:
         with self.holdings.stream(caller.sender):
             start = (await next_request(requests, "start")).start
             staged = Staged.from_message(start.content)
-            staging = Staging(self.holdings, self.transfers, caller, staged)
+            staging = StagingCall(self.holdings, self.transfers, caller, staged)
             async with aclosing(staging.run(start.header, start.copies, requests)) as progress:
                 async for response in progress:
                     yield response

@@ -20,7 +20,7 @@ from twinledger.core.ledger.names import MemberName
 from twinledger.server.calls.cpu_quota import CpuQuota
 from twinledger.server.calls.methods import FIELDS, Audience, rpc
 from twinledger.server.content.authorization import require_offer
-from twinledger.server.content.fetching import Copying
+from twinledger.server.content.fetching import CopyAttempt
 from twinledger.server.content.store_diff import TwinPath
 from twinledger.server.content.transfers import Transfers
 from twinledger.server.replication.channels import FIRST_ANSWER_S
@@ -61,7 +61,7 @@ class HolderService:
             await holdings.check(
                 member, lambda state: require_offer(state, staged, member, holdings.member, now_us)
             )
-            copying = Copying(reference=staged.reference, source=member, staged=staged)
+            copying = CopyAttempt(reference=staged.reference, source=member, staged=staged)
             yield pb.OfferContentResponse()
             fetching = with_progress(self.transfers.fetcher.copy(copying), lambda: copying.chunks)
             async with aclosing(fetching) as counts:

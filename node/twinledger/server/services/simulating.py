@@ -207,7 +207,7 @@ def _co_authors(
 ) -> Iterator[IdentityRecord]:
     """Yields their records. What others may do is in policies, which not every caller may read."""
     for identity in identities:
-        if not visibility.whole:
+        if not visibility.sees_all:
             detail = "only admins and auditors may simulate the signatures of others"
             raise LedgerError(Code.ACCESS_DENIED, detail)
         record = find_identity(visibility.state, names.identity(identity))
@@ -245,7 +245,7 @@ class _ReadableState:
             return self.visibility.state.tally(key)
         # A tally under another prefix, such as `incoming/`, counts the records of many twins.
         of_one_kind = key[: key.find(b"/") + 1] in TABLE.by_prefix
-        readable = self.visibility.whole or (of_one_kind and self._shows(key))
+        readable = self.visibility.sees_all or (of_one_kind and self._shows(key))
         return self.visibility.state.tally(key) if readable else 0
 
     def seen(self, transaction_id: TransactionId, expires_at_us: int) -> bool:
@@ -253,7 +253,7 @@ class _ReadableState:
 
     def _shows(self, key: bytes) -> bool:
         """Returns False for a key of a hidden twin; raises ACCESS_DENIED for other unread keys."""
-        if self.visibility.whole:
+        if self.visibility.sees_all:
             return True
         kind = kind_of(key, Code.INTERNAL)
         if kind.readers is Readers.EVERYONE or kind.prefix in _BOOKKEEPING:

@@ -281,7 +281,7 @@ class TwinService:
                 if not update.twin_id:  # the notice of a segment
                     if _concerns_watch(visibility, watcher, update.operation.commit_segment):
                         parts.append(raw)
-                elif visibility.whole or visibility.knows(TwinId(update.twin_id)):
+                elif visibility.sees_all or visibility.knows(TwinId(update.twin_id)):
                     readable = visibility.update(update)
                     if readable is update:
                         parts.append(raw)
@@ -408,7 +408,7 @@ def _visible_twin(
     visibility: Visibility[ChainReader], state: SortedState, twin: TwinRecord
 ) -> pb.Twin:
     leaves = [*leaf_records(state.scan, twin.twin_id)]
-    if visibility.whole:
+    if visibility.sees_all:
         return twin_message(twin, leaves)
     readable = [(key, raw) for key, raw in leaves if visibility.reads_leaf(twin.twin_id, key)]
     message = twin_message(twin, readable)
@@ -545,7 +545,7 @@ def _subject(visibility: Visibility[ChainReader], access: Access, identity: str)
     if identity in ("", visibility.reader.identity):
         return visibility.reader
     may_ask = access.decide(visibility.reader, Permission.ADMINISTER, WHOLE_TWIN).allowed
-    if not (visibility.whole or may_ask):
+    if not (visibility.sees_all or may_ask):
         raise LedgerError(Code.ACCESS_DENIED, "it is for those who administer the twin")
     record = find_identity(visibility.state, names.identity(identity))
     if record is None:
@@ -595,7 +595,7 @@ def _trace(chain: ChainStore, request: pb.TraceRequest, caller: Caller) -> pb.Tr
                 request.max_twins or MAX_TWINS,
                 lambda twin_id: _outgoing(state, twin_id),
                 state.incoming,
-                None if visibility.whole else lambda edge: visibility.follows(*edge),
+                None if visibility.sees_all else lambda edge: visibility.follows(*edge),
             )
         except ValueError as error:
             raise LedgerError(Code.BAD_REQUEST, str(error)) from error

@@ -50,7 +50,7 @@ def rules_for_writer(
     own = twin_rules(state, twin, (), with_progress=False)
     readers = dict[str, pb.TwinRule]()
     own = own if is_shown or any(map(is_recorded, paths_of(own))) else []
-    sources = [] if visibility.whole else [*islice(state.incoming(twin_id), _SOURCES_MAX + 1)]
+    sources = [] if visibility.sees_all else [*islice(state.incoming(twin_id), _SOURCES_MAX + 1)]
     for name, source_id in sources[:_SOURCES_MAX]:
         if not (is_shown and visibility.follows(source_id, name, twin_id)):
             source = load_twin(state, TwinId(source_id))

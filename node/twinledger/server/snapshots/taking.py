@@ -25,7 +25,11 @@ from twinledger.server.storage.chain.store import ChainSnapshot
 from twinledger.server.storage.disk.failure import OutOfFiles
 from twinledger.server.storage.folder.data_folder import Stores
 from twinledger.server.storage.log.records import Position
-from twinledger.server.storage.snapshots.content import remembered, renewed_bytes, take_snapshot
+from twinledger.server.storage.snapshots.content import (
+    remembered_blocks,
+    renewed_bytes,
+    take_snapshot,
+)
 from twinledger.server.storage.snapshots.files import SnapshotFiles, SnapshotFolder
 from twinledger.server.storage.snapshots.format import Manifest, first_visible_index, raft_snapshot
 from twinledger.server.storage.snapshots.set_certificates import write_certificates
@@ -170,7 +174,7 @@ class SnapshotTaker:
         if not self._remembered or applied - self._remembered[-1] >= PRUNED_AT_ONCE:
             # This reads a week of consortium changes, and each member may make hundreds.
             self._remembered = await loop.run_in_executor(
-                self.threads.snapshots, remembered, chain, applied
+                self.threads.snapshots, remembered_blocks, chain, applied
             )
         wanted = min(
             applied + 1 - self.keep_blocks,

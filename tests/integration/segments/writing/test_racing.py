@@ -49,7 +49,7 @@ def test_a_sample_that_waits_through_a_bind_and_a_change_of_leader_reaches_no_bl
         with monkeypatch.context() as patched:
             patched.setattr(Proposer, "wake", lambda _: None)
             await node.submission.submit([sample.raw], Account("clinic", "gateway"))
-        assert pool.take_these([pool.get(sample.id)])
+        assert pool.take_out_of_turn([pool.get(sample.id)])
 
     async def hand_over():
         if old.replica.leads:

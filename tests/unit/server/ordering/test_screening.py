@@ -273,7 +273,7 @@ async def test_other_values_under_the_name_of_a_private_series_must_be_declared(
 
 def block_of(here: World, taken: list, executed: int, proposed: int) -> list:
     """The next block, if it is the turn of these transactions."""
-    with patch.object(Pool, "take", lambda pool, *_: pool.take_these(taken)):
+    with patch.object(Pool, "take", lambda pool, *_: pool.take_out_of_turn(taken)):
         return here.submission.screening.deferring.take((9, 9, 9), executed, proposed)
 
 

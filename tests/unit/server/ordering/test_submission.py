@@ -21,7 +21,7 @@ from twinledger.core.ledger.transaction import TransactionId
 from twinledger.core.proofs.building.sources import Location
 from twinledger.server.ordering import submission as admission
 from twinledger.server.ordering.fair_queue import Account
-from twinledger.server.ordering.statuses import Expired, Locating, Waiting
+from twinledger.server.ordering.statuses import Expired, TransactionLocator, Waiting
 
 
 @looped
@@ -251,7 +251,7 @@ async def test_only_a_repeated_transaction_is_looked_up_on_the_disk(
 async def test_a_lookup_keeps_nothing_of_a_block_but_its_own_transactions(tmp_path: Path) -> None:
     """A thousand open lookups each held a copy of every block."""
     with world(tmp_path) as here:
-        locating = Locating(here.chain.stores.chain)
+        locating = TransactionLocator(here.chain.stores.chain)
         own, other = TransactionId(b"o" * 32), TransactionId(b"x" * 32)
         async with locating.following({own: 2**62}) as locations:
             locating.executed(7, [(other, 0), (own, 1)])

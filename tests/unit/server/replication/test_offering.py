@@ -14,7 +14,7 @@ from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.names import MemberName
 from twinledger.server.replication import offering
 from twinledger.server.replication.channels import HolderChannels, Lane
-from twinledger.server.replication.offering import Offering
+from twinledger.server.replication.offering import StagedOffers
 from twinledger.v1.holder_service_pb2 import OfferContentRequest, OfferContentResponse
 
 
@@ -47,7 +47,7 @@ def _without_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 async def holders_after(channels: Any, *others: str) -> list[str]:
-    offers = Offering(
+    offers = StagedOffers(
         channels=channels,
         request=OfferContentRequest,
         lane=Lane.OFFER_FILE,

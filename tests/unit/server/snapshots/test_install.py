@@ -41,7 +41,7 @@ from twinledger.server.storage.chain.records import (
 )
 from twinledger.server.storage.disk.database import Database
 from twinledger.server.storage.disk.failure import REBUILD_CHAIN
-from twinledger.server.storage.snapshots.content import remembered
+from twinledger.server.storage.snapshots.content import remembered_blocks
 from twinledger.server.storage.snapshots.files import SnapshotFiles, SnapshotFolder
 from twinledger.server.storage.snapshots.format import (
     CHUNK_BYTES,
@@ -235,7 +235,7 @@ def test_a_raised_lifetime_asks_for_nothing_that_was_forgotten_before(tmp_path: 
 
 def test_a_chain_without_blocks_has_only_genesis_to_remember(tmp_path: Path) -> None:
     chain = Chain.create(tmp_path / "data")
-    assert remembered(chain.stores.chain, 0) == range(1)
+    assert remembered_blocks(chain.stores.chain, 0) == range(1)
     chain.close()
 
 

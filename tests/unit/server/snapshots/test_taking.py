@@ -28,7 +28,7 @@ from twinledger.server.services.updates import Updates
 from twinledger.server.snapshots.archive import Archive
 from twinledger.server.snapshots.taking import SnapshotTaker, SnapshotThreads
 from twinledger.server.storage.chain.proofs import ChainProofs
-from twinledger.server.storage.snapshots.content import remembered
+from twinledger.server.storage.snapshots.content import remembered_blocks
 from twinledger.server.storage.snapshots.files import SnapshotFolder
 from twinledger.v1 import ledger_service_pb2 as pb
 from twinledger.v1.operator_service_pb2 import BackupRequest
@@ -224,9 +224,9 @@ def test_the_prunable_height_is_computed_seldom_and_off_the_event_loop(
 
     def noted(*arguments: Any) -> range:
         asked.append(threading.current_thread())
-        return remembered(*arguments)
+        return remembered_blocks(*arguments)
 
-    monkeypatch.setattr("twinledger.server.snapshots.taking.remembered", noted)
+    monkeypatch.setattr("twinledger.server.snapshots.taking.remembered_blocks", noted)
     work = taking(chain, keep_blocks=1)
     for _ in range(3):
         chain.grow(1)
@@ -268,10 +268,10 @@ def test_the_newest_certified_snapshot_is_kept_while_nothing_is_certified(chain:
     for _ in range(5):
         chain.grow(1)
         looked(work)
-    assert [int(path.name[:20]) for path in chain.folder.snapshots.whole()] == [2, 3]
-    (chain.folder.snapshots.whole()[-1] / "damaged").touch()
+    assert [int(path.name[:20]) for path in chain.folder.snapshots.complete_folders()] == [2, 3]
+    (chain.folder.snapshots.complete_folders()[-1] / "damaged").touch()
     looked(work)
-    assert [int(path.name[:20]) for path in chain.folder.snapshots.whole()] == [2, 5]
+    assert [int(path.name[:20]) for path in chain.folder.snapshots.complete_folders()] == [2, 5]
 
 
 @pytest.mark.usefixtures("always_due")

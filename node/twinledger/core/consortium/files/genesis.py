@@ -21,7 +21,7 @@ from dataclasses import asdict
 from typing import Any, Final
 
 from twinledger.core.consortium.configuration import CONFIGURATION_KEY, configuration_leaf
-from twinledger.core.consortium.distinct import describe_duplicate, doubled
+from twinledger.core.consortium.distinct import describe_duplicate, first_duplicate
 from twinledger.core.consortium.files.join_file import JoinFile
 from twinledger.core.consortium.files.member_json import member_content, read_member
 from twinledger.core.consortium.files.signed_file import SignatureLine, SignedFile
@@ -159,7 +159,7 @@ class Genesis:
         return cls.parse(start[1] + b"3" + anchor[start.end() :] if start else anchor)
 
     def _check_signatures(self) -> None:
-        twice = doubled([line.name for line in self.signatures])
+        twice = first_duplicate([line.name for line in self.signatures])
         if twice is not None:
             raise LedgerError(Code.GENESIS_SIGNED_TWICE, twice)
         admins = {str(admin.identity): admin.public_key for admin in self.admins}
@@ -278,14 +278,14 @@ def _read_draft(anchor: bytes) -> tuple[int, Consortium, int]:
         LedgerError: GENESIS_INVALID, GENESIS_DOUBLED.
     """
     top = _JSON.fields(_JSON.load(anchor), "the file", _FIELDS, ("rules",))
-    protocol = _JSON.whole(top["format"], "format", 0, INT_MAX)
+    protocol = _JSON.integer(top["format"], "format", 0, INT_MAX)
     if protocol == _MARKED:
         raise _JSON.refusal("format 3 must be the first key of a file")
     if protocol not in _FORMATS_OF_ANCHORS:
         raise _JSON.refusal(f"format {protocol} is unknown, this version reads 1 to 3")
     if protocol > 1 and anchor.startswith(_MARK):
         protocol = _MARKED
-    time_us = _JSON.whole(top["time_us"], "time_us", 0, INT_MAX)
+    time_us = _JSON.integer(top["time_us"], "time_us", 0, INT_MAX)
     name = _JSON.text(top["name"], "name", _NAME, "1 to 128 printable ASCII characters")
     limits = _limits(top["limits"])
     if not anchor.endswith(b"\n"):

@@ -89,7 +89,7 @@ def _read_body(body: bytes) -> Member:
     content = _JSON.load(body)
     if not isinstance(content, dict) or "format" not in content:
         raise _JSON.refusal("the file lacks format")
-    version = _JSON.whole(content.pop("format"), "format", 0, INT_MAX)
+    version = _JSON.integer(content.pop("format"), "format", 0, INT_MAX)
     if version != FORMAT:
         raise _JSON.refusal(f"format {version} is unknown, this version reads {FORMAT}")
     return read_member(_JSON, content, "the file")

@@ -6,7 +6,7 @@ import base64
 from typing import Any
 
 from twinledger.consensus import NodeId
-from twinledger.core.consortium.distinct import doubled
+from twinledger.core.consortium.distinct import first_duplicate
 from twinledger.core.consortium.files.strict_json import StrictJson
 from twinledger.core.consortium.members import Admin, Member
 from twinledger.core.consortium.nodes import (
@@ -61,7 +61,7 @@ def read_member(json: StrictJson, value: Any, where: str) -> Member:
     ]
     if len(admins) > ADMINS_MAX:
         raise json.refusal(f"{where} has more than {ADMINS_MAX} admins")
-    twice = doubled([admin.name for admin in admins])
+    twice = first_duplicate([admin.name for admin in admins])
     if twice is not None:
         raise json.refusal(f"the admin of {where} {excerpt(twice)} appears twice")
     name = json.name(content["name"], f"{where}.name")
@@ -85,7 +85,7 @@ def _admin(json: StrictJson, value: Any, where: str) -> Admin:
 def _node(json: StrictJson, value: Any, where: str) -> Node:
     content = json.fields(value, where, _NODE_FIELDS)
     der = json.base64(content["certificate"], f"{where}.certificate")
-    until = json.whole(content["valid_until_us"], f"{where}.valid_until_us", 0, INT_MAX)
+    until = json.integer(content["valid_until_us"], f"{where}.valid_until_us", 0, INT_MAX)
     node = Node(
         node_id=NodeId(json.name(content["id"], f"{where}.id")),
         peer_address=json.address(content["peer_address"], f"{where}.peer_address"),

@@ -100,7 +100,7 @@ class StrictJson:
             raise self.refusal(f"{where} is not a list of at least one")
         return value
 
-    def whole(self, value: Any, where: str, least: int, most: int) -> int:
+    def integer(self, value: Any, where: str, least: int, most: int) -> int:
         """Returns an integer within bounds."""
         if type(value) is not int or not least <= value <= most:
             raise self.refusal(f"{where} is not a whole number from {least} to {most}")
@@ -112,7 +112,7 @@ class StrictJson:
         """Returns an object of integers, each within its range. Any key may be left out."""
         content = self.fields(value, where, (), tuple(ranges))
         return {
-            key: self.whole(number, f"{where}.{key}", *ranges[key])
+            key: self.integer(number, f"{where}.{key}", *ranges[key])
             for key, number in content.items()
         }
 

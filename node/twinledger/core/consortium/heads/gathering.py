@@ -52,7 +52,7 @@ one well within that minute.
 """
 
 
-class Gathering:
+class CertificateGatherer:
     """The newest certificate, and the claims from which the next one may be made."""
 
     def __init__(

@@ -10,9 +10,9 @@ from collections.abc import Iterable
 from typing import Final
 
 from twinledger.core.consortium.heads.claims import Check, Purpose
-from twinledger.core.consortium.heads.gathering import Gathering
+from twinledger.core.consortium.heads.gathering import CertificateGatherer
 from twinledger.core.consortium.heads.own_heads import OwnHeads
-from twinledger.core.consortium.heads.signing import Signing
+from twinledger.core.consortium.heads.signing import SigningRule
 from twinledger.core.consortium.heads.suspicions import Question, Suspicions
 from twinledger.core.consortium.witnesses import Certificate, WitnessSet
 from twinledger.core.ledger.frozen import frozen
@@ -49,7 +49,7 @@ class Findings:
 class HeadKeeper:
     """One node's state machine for heads."""
 
-    def __init__(self, own: OwnHeads, signing: Signing, gathering: Gathering) -> None:
+    def __init__(self, own: OwnHeads, signing: SigningRule, gathering: CertificateGatherer) -> None:
         """Joins the parts, each as it was restored from disk."""
         self.own = own
         self.signing = signing

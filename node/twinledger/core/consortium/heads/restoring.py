@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import field
 
-from twinledger.core.consortium.heads.gathering import Endorsed, Gathering
+from twinledger.core.consortium.heads.gathering import CertificateGatherer, Endorsed
 from twinledger.core.consortium.heads.keeper import HeadKeeper
 from twinledger.core.consortium.heads.own_heads import OwnHeads
-from twinledger.core.consortium.heads.signing import Signing
+from twinledger.core.consortium.heads.signing import SigningRule
 from twinledger.core.consortium.witnesses import Certificate, WitnessSet, check_certificate
 from twinledger.core.ledger.errors import LedgerError
 from twinledger.core.ledger.frozen import frozen
@@ -51,7 +51,7 @@ def restore(own: OwnHeads, stored: StoredHeads, now_us: Callable[[], int]) -> He
         LedgerError: DIVERGED if the signed head differs from the executed one.
     """
     certified = stored.change_certificates
-    gathering = Gathering(own, stored.endorsed, now_us, stored.first, stored.changes)
+    gathering = CertificateGatherer(own, stored.endorsed, now_us, stored.first, stored.changes)
     for size, _ in stored.changes:
         certificate = _checked(certified.get(size), gathering.witnesses, own.origin)
         if certificate is None:
@@ -59,7 +59,7 @@ def restore(own: OwnHeads, stored: StoredHeads, now_us: Callable[[], int]) -> He
         gathering.resume(certificate)
     if stored.newest is not None:
         _resume_newest(gathering, stored, stored.newest, own.origin)
-    keeper = HeadKeeper(own, Signing(own, stored.signed), gathering)
+    keeper = HeadKeeper(own, SigningRule(own, stored.signed), gathering)
     keeper.suspicions.restore(stored.seen, stored.evidence)
     return keeper
 
@@ -72,7 +72,9 @@ def _checked(raw: bytes | None, witnesses: WitnessSet, origin: str) -> Certifica
         return None
 
 
-def _resume_newest(gathering: Gathering, stored: StoredHeads, newest: bytes, origin: str) -> None:
+def _resume_newest(
+    gathering: CertificateGatherer, stored: StoredHeads, newest: bytes, origin: str
+) -> None:
     """Continues from the newest certificate, if it is valid and above that of the last change.
 
     The newest certificate is written lazily and that of a change at once, so after a crash the

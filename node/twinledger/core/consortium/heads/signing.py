@@ -23,7 +23,7 @@ MAX_BATCH: Final = 64
 """The most heads that are signed at once. Each takes about 30 microseconds."""
 
 
-class Signing:
+class SigningRule:
     """Tracks the newest signed head and decides which heads may be signed next."""
 
     def __init__(self, own: OwnHeads, signed: Checkpoint | None) -> None:

@@ -111,13 +111,13 @@ def update_node(state: StateDraft, operation: UpdateNode, context: Context) -> E
     if after == previous:
         raise LedgerError(Code.NO_CHANGE, f"the record of {previous.node_id} has these values")
     check_record(after)
-    check_keys_unused(state, _differing(after, previous))
+    check_keys_unused(state, _keys_only_in_first(after, previous))
     if after.witness_key != previous.witness_key:
         after = replace(after, disqualified=False)
         origin = _origin(context, consortium)
         after = _succeed(state, after, previous, operation.endorsement, member, origin)
     _store_node(state, consortium, member, after)
-    bury_keys(state, _differing(previous, after), context.height)
+    bury_keys(state, _keys_only_in_first(previous, after), context.height)
     return Event(EventKind.NODE_UPDATED, after.node_id, 0)
 
 
@@ -299,7 +299,7 @@ def _certificates(previous: Node, operation: UpdateNode) -> tuple[NodeCertificat
     return tuple(certificates.values())
 
 
-def _differing(node: Node, other: Node) -> tuple[bytes, ...]:
+def _keys_only_in_first(node: Node, other: Node) -> tuple[bytes, ...]:
     """Returns the keys of the first node that the second does not have."""
     others = (other.witness_key, other.log_key)
     return tuple(key for key in (node.witness_key, node.log_key) if key not in others)

@@ -12,7 +12,7 @@ import json
 from collections.abc import Sequence
 from typing import Any, Final
 
-from twinledger.core.consortium.distinct import doubled
+from twinledger.core.consortium.distinct import first_duplicate
 from twinledger.core.consortium.files.join_file import JoinFile
 from twinledger.core.consortium.files.signed_file import SignatureLine, SignedFile
 from twinledger.core.consortium.files.strict_json import StrictJson
@@ -110,18 +110,18 @@ class RecoveryFile:
                 JOIN_INVALID for an embedded file.
         """
         file = SignedFile.parse(raw, Code.RECOVERY_INVALID, MAX_BYTES)
-        twice = doubled([line.name for line in file.lines])
+        twice = first_duplicate([line.name for line in file.lines])
         if twice is not None:
             raise _JSON.refusal(f"{excerpt(twice)} has signed it twice")
         content = _JSON.fields(_JSON.load(file.body), "the file", _FIELDS)
-        if _JSON.whole(content["format"], "format", 0, INT_MAX) != FORMAT:
+        if _JSON.integer(content["format"], "format", 0, INT_MAX) != FORMAT:
             raise _JSON.refusal(f"this version reads format {FORMAT}")
         recovery = cls(
             raw=raw,
             body=file.body,
             signatures=file.lines,
             chain_id=_JSON.hex_key(content["chain_id"], "chain_id"),
-            epoch=_JSON.whole(content["epoch"], "epoch", 1, INT_MAX),
+            epoch=_JSON.integer(content["epoch"], "epoch", 1, INT_MAX),
             fork=_read_fork(content["fork"]),
             statements=_read_statements(content["statements"]),
             members=_read_members(content["members"]),
@@ -205,7 +205,7 @@ def _lost_content(lost: range) -> dict[str, int] | None:
 def _read_fork(value: Any) -> Fork:
     content = _JSON.fields(value, "fork", ("height", "header_hash", "root", "proof"))
     return Fork(
-        _JSON.whole(content["height"], "fork.height", 0, INT_MAX),
+        _JSON.integer(content["height"], "fork.height", 0, INT_MAX),
         _JSON.hex_key(content["header_hash"], "fork.header_hash"),
         _JSON.hex_key(content["root"], "fork.root"),
         _JSON.base64(content["proof"], "fork.proof"),

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from twinledger.consensus import NodeId
-from twinledger.core.consortium.distinct import doubled
+from twinledger.core.consortium.distinct import first_duplicate
 from twinledger.core.consortium.files.signed_file import SignatureLine, SignedFile, sorted_lines
 from twinledger.core.consortium.files.strict_json import StrictJson
 from twinledger.core.consortium.members import Member
@@ -125,7 +125,7 @@ class SignedStatement:
             LedgerError: STATEMENT_INVALID.
         """
         signers = _signers(member, self.statement)
-        if doubled([line.name for line in self.file.lines]) is not None:
+        if first_duplicate([line.name for line in self.file.lines]) is not None:
             raise _JSON.refusal("somebody has signed it twice")
         for line in self.file.lines:
             if line.name not in signers:
@@ -165,15 +165,15 @@ def _head_content(head: StatedHead | None) -> dict[str, Any] | None:
 
 def _read(body: bytes) -> RecoveryStatement:
     content = _JSON.fields(_JSON.load(body), "the statement", _FIELDS)
-    if _JSON.whole(content["format"], "format", 0, INT_MAX) != FORMAT:
+    if _JSON.integer(content["format"], "format", 0, INT_MAX) != FORMAT:
         raise _JSON.refusal(f"this version reads format {FORMAT}")
     return RecoveryStatement(
         chain_id=_JSON.hex_key(content["chain_id"], "chain_id"),
-        epoch=_JSON.whole(content["epoch"], "epoch", 0, INT_MAX),
+        epoch=_JSON.integer(content["epoch"], "epoch", 0, INT_MAX),
         member=MemberName(_JSON.name(content["member"], "member")),
         node_id=NodeId(_JSON.name(content["node"], "node")),
-        log_height=_JSON.whole(content["log_height"], "log_height", 0, INT_MAX),
-        committed_height=_JSON.whole(content["committed_height"], "committed_height", 0, INT_MAX),
+        log_height=_JSON.integer(content["log_height"], "log_height", 0, INT_MAX),
+        committed_height=_JSON.integer(content["committed_height"], "committed_height", 0, INT_MAX),
         signed=_read_head(content["signed"], "signed"),
         certified=_read_head(content["certified"], "certified"),
     )
@@ -183,5 +183,5 @@ def _read_head(value: Any, where: str) -> StatedHead | None:
     if value is None:
         return None
     content = _JSON.fields(value, where, ("size", "root"))
-    size = _JSON.whole(content["size"], f"{where}.size", 1, INT_MAX)
+    size = _JSON.integer(content["size"], f"{where}.size", 1, INT_MAX)
     return StatedHead(size, _JSON.hex_key(content["root"], f"{where}.root"))

@@ -50,7 +50,7 @@ class PermittedClaims:
         """Returns the claim of a whole twin, or of its readable parts."""
         twin_id = self._twin(request.twin_id)
         whole = self.builder.twin_claim(twin_id, _height(request))
-        if self.visibility.visibility.whole:
+        if self.visibility.visibility.sees_all:
             return whole
         keys = [leaf.key for leaf in whole.leaves]
         readable = self.visibility.readable_keys(twin_id, keys)

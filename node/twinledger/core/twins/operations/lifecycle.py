@@ -88,7 +88,7 @@ class Change:
         return f"{'desired ' if self.section is Section.DESIRED else ''}property {self.path}"
 
 
-class Changing(Protocol):
+class PropertyOperation(Protocol):
     """An operation that changes properties."""
 
     @property
@@ -333,7 +333,7 @@ def _read_amount(message: Any, limits: Limits) -> CanonicalValue:
 
 def change_properties(
     guard: Guard,
-    operation: Changing,
+    operation: PropertyOperation,
     state: StateDraft,
     context: Context,
     granted: frozenset[str] = _NO_PATHS,
@@ -467,7 +467,7 @@ def _sum(twin_id: TwinId, change: Change, previous: bytes | None) -> CanonicalVa
     return total
 
 
-def changes_work(operation: Changing, authors: int) -> int:
+def changes_work(operation: PropertyOperation, authors: int) -> int:
     """Returns the cost of an operation's changes."""
     work = 0
     for change in operation.changes:

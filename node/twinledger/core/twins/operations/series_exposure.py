@@ -24,7 +24,7 @@ from twinledger.v1.private_series_pb2 import BindSeries, SetPrivateModel
 from twinledger.v1.telemetry_pb2 import Record
 
 
-class Exposed(NamedTuple):
+class ExposingOperation(NamedTuple):
     """The position of an operation with such a value, and the words for its refusal."""
 
     operation: int
@@ -65,7 +65,7 @@ def has_private_name(state: CountedState, value: exposure.PlainValue) -> bool:
 
 def exposed_value(
     state: CountedState, operations: Sequence[ParsedOperation], member: str, *, is_public: bool
-) -> Exposed | None:
+) -> ExposingOperation | None:
     """Returns the first such value in a transaction of a member, whether or not that succeeds."""
     every = [*with_asked(operations)]
     course = _Course(state, member)
@@ -82,7 +82,7 @@ def exposed_value(
             twin_id = operation.value.twin_id
             if (twin_id, name) in bound or course.is_private(twin_id, name):
                 advice = f", and this would correct it in public. {exposure.HOW_TO_PUBLISH}"
-                return Exposed(index, f"{name} of {twin_id}{'' if is_record else advice}")
+                return ExposingOperation(index, f"{name} of {twin_id}{'' if is_record else advice}")
     names = exposure.PutPaths(bound)
     for value in () if is_public else exposure.plain_values(operations):
         if has_private_name(state, value) or (
@@ -90,7 +90,7 @@ def exposed_value(
         ):
             part = f"{value.change.rule_path} of {value.twin_id}"
             detail = f"{part} has the name of a private series. {exposure.HOW_TO_PUBLISH}"
-            return Exposed(value.operation, detail)
+            return ExposingOperation(value.operation, detail)
     return None
 
 

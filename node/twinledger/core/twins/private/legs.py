@@ -130,7 +130,7 @@ def hand_over_series(
     if not tallies.private_bytes(state, twin.twin_id):
         return
     private = changing.with_kept_terms(state, twin, context, rewrites_series=True)
-    cutting = _Cutting(state, twin.twin_id, private, entry, context)
+    cutting = _LegCutter(state, twin.twin_id, private, entry, context)
     for series in bindings.private_series_of(state, twin.twin_id):
         cutting.cut(series)
     if not context.rebuilding:
@@ -140,7 +140,7 @@ def hand_over_series(
     changing.store_twin(state, twin.twin_id, private, context)
 
 
-class _Cutting:
+class _LegCutter:
     """One hand-over's changes to the series of a twin.
 
     Attributes:

@@ -124,7 +124,7 @@ class Absentees(NamedTuple):
                 names += f" and {more:,} more" if more else ""
                 names += "" if group.complete else ", and perhaps others"
                 yield f"Not ranked, since {cause}: {names}."
-        if not self.view.visibility.whole:
+        if not self.view.visibility.sees_all:
             yield _RESTRICTED
 
     def renamed_warning(self) -> Iterator[str]:

@@ -172,7 +172,7 @@ def keys_by_twin(view: View, ids: Select[Any] | list[str]) -> Iterator[tuple[str
     (twin_id,) = (listed_ids(view, ids) if isinstance(ids, list) else ids).subquery().c
     for private_twin_id, raw in view.rows(select(twin_id, _twin_record(view, twin_id))):
         for name in PrivateTwin.decode(raw).series if raw else ():
-            if view.visibility.whole or view.visibility.reads_series(private_twin_id, name):
+            if view.visibility.sees_all or view.visibility.reads_series(private_twin_id, name):
                 yield private_twin_id, SERIES_PREFIX + name
 
 

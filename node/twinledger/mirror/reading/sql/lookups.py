@@ -249,7 +249,7 @@ class Moment:
             result = self.change(
                 twin_id, key, lambda table: case((table.c.json.is_not(None), pick(table)))
             )
-        if self.view.visibility.whole:
+        if self.view.visibility.sees_all:
             return result
         return case((rights.reads(self.view, twin_id, key), result))
 

@@ -43,7 +43,7 @@ _GRANT: Final = "grant"
 
 def reads(view: View, twin_id: Sql, key: str | Sql) -> Sql:
     """Returns the condition that the reader may read a key of a twin."""
-    if view.visibility.whole:
+    if view.visibility.sees_all:
         return true()
     (rule, applies), twin = _rules_of(view, twin_id, "reads"), alias(schema.twins, "reads")
     by_rule = (
@@ -62,7 +62,7 @@ def reads(view: View, twin_id: Sql, key: str | Sql) -> Sql:
 
 def sees(view: View, twin_id: Sql) -> Sql:
     """Returns the condition that the reader may read any part of a twin."""
-    if view.visibility.whole:
+    if view.visibility.sees_all:
         return true()
     rule, applies = _rules_of(view, twin_id, "sees")
     granted = (
@@ -128,7 +128,7 @@ def confirm(view: View, twin_id: str, keys: Iterable[str] = ()) -> None:
     visibility = view.visibility
     twin = TwinId(twin_id)
     invariant(
-        visibility.whole
+        visibility.sees_all
         or (visibility.knows(twin) and all(visibility.reads(twin, key) for key in keys)),
         "the mirror's tables of rules differ from the policies; check the mirror",
     )

@@ -204,7 +204,7 @@ class Selection:
     @cached_property
     def supersets(self) -> list[Ids]:
         """Queries by rights and by values, each of which includes all selected twins."""
-        queries: list[Ids] = [] if self.view.visibility.whole else [rights.candidates(self.view)]
+        queries: list[Ids] = [] if self.view.visibility.sees_all else [rights.candidates(self.view)]
         if self.where.twin_ids is not None:
             queries.append(listed_ids(self.view, self.where.twin_ids))
         if self.where.custodian is not None and not self.moment.from_history:

@@ -151,7 +151,7 @@ def greatest(
     for source in sources:
         query = select(func.max(pick(table))).where(table.c.twin_id == twin_id, source.rows(table))
         lookup: Sql = query.correlate_except(table).scalar_subquery()
-        if not view.visibility.whole:
+        if not view.visibility.sees_all:
             lookup = case((rights.reads(view, twin_id, source.key), lookup))
         if latest.items(view, source.key):
             lookup = lookup if _stored_kinds(view, source) else null()  # and so has no operand

@@ -55,7 +55,7 @@ def described(view: View, firings: tuple[ExplainedFiring, ...]) -> list[Listed]:
         }
         own = any(author.startswith(f"{view.reader.member}/") for author in firing.authors)
         retired = details.retired_among(view, named)
-        explained.append(Listed(firing, models, retired, view.visibility.whole or own))
+        explained.append(Listed(firing, models, retired, view.visibility.sees_all or own))
     return explained
 
 

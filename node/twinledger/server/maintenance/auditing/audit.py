@@ -327,7 +327,7 @@ class _Audit:
     def _heads(self, replay: Replay, applied: int) -> None:
         """Checks the certified and the signed heads against the executed chain."""
         chain, chain_id = replay.chain, replay.genesis.chain_id
-        for snapshot in SnapshotFolder(self.folder / "snapshots").whole():
+        for snapshot in SnapshotFolder(self.folder / "snapshots").complete_folders():
             with suppress(LedgerError):  # already reported
                 certificates = read_certificates(snapshot)
                 store = f"snapshots/{snapshot.name}"

@@ -26,7 +26,7 @@ _NOTHING: Final = _Noted(set(), set())
 
 
 @dataclass(slots=True)
-class Deferring:
+class SampleDeferrer:
     """Used by the event loop only."""
 
     pool: Pool
@@ -54,7 +54,7 @@ class Deferring:
 
     def take(self, limits: tuple[int, int, int], executed: int, proposed: int) -> list[Pending]:
         """Takes the next block from the pool, within the limits of `Pool.take`."""
-        due = self.pool.take_these(self._due)
+        due = self.pool.take_out_of_turn(self._due)
         self._due = []
         taken = due or self.pool.take(*limits)
         if not self._noted:

@@ -71,7 +71,7 @@ from twinledger.server.ordering.screening.creations import (
     written_twin,
     written_twins,
 )
-from twinledger.server.ordering.screening.deferring import Deferring
+from twinledger.server.ordering.screening.deferring import SampleDeferrer
 from twinledger.server.ordering.screening.known_public import KnownPublic
 from twinledger.server.ordering.screening.series import SeriesScreen
 from twinledger.server.storage.chain.reader import ChainReader
@@ -123,13 +123,13 @@ class Screening:
     """The leadership under which the whole pool was last screened."""
     _is_screening_pool: bool = False
     _threads: Line = field(default_factory=lambda: Line(2))
-    deferring: Deferring = field(init=False)
+    deferring: SampleDeferrer = field(init=False)
     _series: SeriesScreen = field(init=False)
     _creations: Creations = field(init=False)
 
     def __post_init__(self) -> None:
         self._creations = Creations(self.pool)
-        self.deferring = Deferring(self.pool)
+        self.deferring = SampleDeferrer(self.pool)
         self._series = SeriesScreen(self.chain, self.pool, self.deferring)
         self.replica.unexecuted_binds.marks = READERS if self._series.is_on else ()
 

@@ -30,7 +30,7 @@ from twinledger.core.twins.private.bindings import PRIVATE_TWINS
 from twinledger.core.twins.private.defaults import PRIVATE_MODELS
 from twinledger.core.twins.reading import find_twin
 from twinledger.server.ordering.pool import Pool
-from twinledger.server.ordering.screening.deferring import ANY_TWIN, Deferring
+from twinledger.server.ordering.screening.deferring import ANY_TWIN, SampleDeferrer
 from twinledger.server.storage.chain.store import ChainStore
 from twinledger.v1.operation_pb2 import Approve, CreateTwin, MigrateTwin, TransferTwin
 from twinledger.v1.private_series_pb2 import BindSeries, SetPrivateModel
@@ -51,7 +51,7 @@ class SeriesScreen:
 
     chain: ChainStore
     pool: Pool
-    deferring: Deferring
+    deferring: SampleDeferrer
     is_on: bool = False
     _has_private: bool = False
     _has_models: bool = False

@@ -26,7 +26,7 @@ SLOTS_A_CALL: Final = 2_000
 _FEW_TWINS: Final = 16
 
 
-class Judged(NamedTuple):
+class JudgedExcerpt(NamedTuple):
     """An excerpt of a segment, those of its leaves that count, and all that it lacks."""
 
     items: list[bytes]
@@ -34,13 +34,13 @@ class Judged(NamedTuple):
     omissions: list[Omission]
 
 
-def judged(
+def read_and_judge(
     files: ReadableFiles,
     judge: Judge,
     address: tuple[str, int],
     entry: SegmentEntry,
     slots: Iterable[int],
-) -> Judged:
+) -> JudgedExcerpt:
     """Reads the readable `slots` from a segment of a collection and day."""
     hours = [hour for hour in range(HOURS) if entry.hours >> hour & 1]
     keys = [slot | hour for slot in sorted(slots) for hour in hours]
@@ -51,7 +51,7 @@ def judged(
     leaves, omissions = judge.leaves(state, address[1], entry, excerpt.leaves.values())
     code = Code.BAD_SEGMENT if files.is_original(*address, entry) else Code.CONTENT_UNAVAILABLE
     omissions += [Omission.of_node(entry, code, cut) for cut in excerpt.hiding(keys)]
-    return Judged(items, leaves, omissions)
+    return JudgedExcerpt(items, leaves, omissions)
 
 
 def omissions_of(slot: int, day: int, omissions: Iterable[Omission]) -> list[pb.Omitted]:
@@ -120,7 +120,9 @@ def read_excerpt(request: pb.ReadExcerptRequest, files: ReadableFiles) -> pb.Rea
         files.lacking.clear()
         response.sealed_number, present, omissions = entry.number, set(slots), list[Omission]()
     elif entry:
-        items, leaves, omissions = judged(files, Judge(segment.collection), address, entry, slots)
+        items, leaves, omissions = read_and_judge(
+            files, Judge(segment.collection), address, entry, slots
+        )
         response.excerpt.extend(items if leaves else ())
         response.counted.extend(leaf.key for leaf in leaves)
         present = {slot_of(leaf.key) for leaf in leaves}

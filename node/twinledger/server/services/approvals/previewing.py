@@ -58,7 +58,7 @@ def preview_approval(
     )
     if request.record_only or approval.status_at(time_us) is not ApprovalStatus.OPEN:
         return response
-    is_asked = visibility.whole or approval.seat_of(visibility.reader) is not None
+    is_asked = visibility.sees_all or approval.seat_of(visibility.reader) is not None
     if is_asked or all(map(visibility.knows, approval.twins)):  # anybody can ask about any twin
         response.outdated = outdated(state, approval, time_us)
         response.binding_changes.extend(_binding_changes(visibility, approval))
@@ -122,14 +122,14 @@ def _preview_new(
         height=state.applied_height or 0,
         parties=parties,
         required=approval.required,
-        simulated_alone=not visibility.whole,
+        simulated_alone=not visibility.sees_all,
     )
-    if visibility.whole or all(map(visibility.knows, approval.twins)):
+    if visibility.sees_all or all(map(visibility.knows, approval.twins)):
         response.binding_changes.extend(_binding_changes(visibility, approval))
         response.unreadable_for.extend(_unreadable_for(approval, signers, visibility))
     if request.with_conditions:
         response.conditions.extend(conditions(visibility, approval))
-    authors = [asker, *signers.values()] if visibility.whole else [asker]
+    authors = [asker, *signers.values()] if visibility.sees_all else [asker]
     with suppress_codes(Code.ACCESS_DENIED):
         simulation, saw_all = simulate_signed(request.operations, authors, visibility, chain_id)
         if saw_all or simulation.receipt.code != Code.TWIN_NOT_FOUND:

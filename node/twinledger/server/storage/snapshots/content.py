@@ -65,7 +65,7 @@ def renewed_bytes(manifest: Manifest) -> int:
     return renewed * CHUNK_BYTES + len(manifest.kinds) * _REUSE_BYTES
 
 
-def remembered(chain: ChainReader, height: int) -> range:
+def remembered_blocks(chain: ChainReader, height: int) -> range:
     """Returns the blocks up to a height whose transaction ids must still be remembered after it.
 
     A transaction expires at most `max_lifetime_us` after the time of its block, by the limit that
@@ -134,7 +134,7 @@ def take_snapshot(
     )
     earlier = _earlier(folder, chain)
     writer = folder.start_writing()
-    for start, stop in _ranges(remembered(chain, height)):
+    for start, stop in _ranges(remembered_blocks(chain, height)):
         following = writer.reuse(earlier, start[:1]) if start[:1] in _APPEND_ONLY else None
         writer.write(chain.view.scan(following or start, stop))
     return writer.finish(manifest)

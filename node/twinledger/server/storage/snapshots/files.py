@@ -222,7 +222,7 @@ class SnapshotFolder:
         Raises:
             StorageFailure: the disk failed or is full.
         """
-        for path in reversed(self.whole()):
+        for path in reversed(self.complete_folders()):
             with suppress(LedgerError):  # a damaged one must not prevent a start; audits report it
                 files = _opened(path)
                 if up_to is None or files.manifest.height <= up_to:
@@ -235,7 +235,7 @@ class SnapshotFolder:
         Raises:
             StorageFailure: the disk failed or is full.
         """
-        for path in self.whole():
+        for path in self.complete_folders():
             try:
                 for _ in _opened(path).pairs():
                     pass
@@ -250,7 +250,7 @@ class SnapshotFolder:
             LedgerError: SNAPSHOT_GONE; SNAPSHOT_INVALID.
             StorageFailure: the disk failed or is full.
         """
-        for path in self.whole():
+        for path in self.complete_folders():
             if path.name.endswith(f"-{snapshot_id.hex()}"):
                 return _opened(path)
         raise LedgerError(Code.SNAPSHOT_GONE, snapshot_id.hex())
@@ -297,7 +297,7 @@ class SnapshotFolder:
         if not paths.exists(path / _MANIFEST):
             _make(path)
             others = [other for other in path.parent.iterdir() if other != path]
-            for other in (*self.whole(), *others):
+            for other in (*self.complete_folders(), *others):
                 with suppress(LedgerError):
                     _share(SnapshotFiles.open(other), files)
             for other in others:
@@ -325,7 +325,7 @@ class SnapshotFolder:
             if not paths.exists(path):
                 snapshot.path.rename(path)
                 sync_directory(self._path)
-            whole = self.whole()
+            whole = self.complete_folders()
             sound = [path for path in whole if not paths.exists(path / _DAMAGED)]
             for old in whole:
                 if old not in sound[-KEPT:] and (keep is None or old != keep.path):
@@ -343,7 +343,7 @@ class SnapshotFolder:
         """Deletes all partly fetched snapshots: they were invalid, or are no longer needed."""
         shutil.rmtree(self._path / "incoming", ignore_errors=True)
 
-    def whole(self) -> list[Path]:
+    def complete_folders(self) -> list[Path]:
         """Returns the folders of the complete snapshots, heights ascending."""
         return sorted(path for path in self._path.glob("[0-9]*-*") if paths.is_dir(path))
 

@@ -83,7 +83,7 @@ from twinledger.server.storage.snapshots.content import (
     KINDS,
     RECEIPTS,
     UPDATES,
-    remembered,
+    remembered_blocks,
 )
 from twinledger.server.storage.snapshots.files import SnapshotFiles
 from twinledger.server.storage.snapshots.format import Manifest, Pair, snapshot_invalid
@@ -261,7 +261,7 @@ class _Installation:
     def _window(self) -> Iterator[Change]:
         """Checks the receipts of the remembered blocks; yields transactions' locations."""
         height = self._manifest.height
-        window = remembered(self._chain, height)
+        window = remembered_blocks(self._chain, height)
         checked = 0
         for expected, (key, record) in zip(
             window, self._database.scan(RECEIPTS, after_prefix(RECEIPTS)), strict=False

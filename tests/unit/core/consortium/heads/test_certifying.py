@@ -19,7 +19,7 @@ from tests.unit.core.consortium.heads.steps import FIVE, FOUR, exchange, with_ch
 from twinledger.core.consortium.heads import Purpose
 from twinledger.core.consortium.heads.claims import MAX_CLAIMS
 from twinledger.core.consortium.heads.own_heads import OwnHeads
-from twinledger.core.consortium.heads.signing import MAX_BATCH, Signing
+from twinledger.core.consortium.heads.signing import MAX_BATCH, SigningRule
 from twinledger.core.consortium.witnesses import check_certificate
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.heads.checkpoint import Checkpoint
@@ -80,8 +80,8 @@ def test_a_key_that_signed_another_head_of_a_size_signs_no_more():
     branch.grow(3)
     own = OwnHeads(ORIGIN, branch.history, 3)
     with refused(Code.DIVERGED):
-        Signing(own, Branch("b").head(3))
-    signing = Signing(own, Branch("b").head(5))
+        SigningRule(own, Branch("b").head(3))
+    signing = SigningRule(own, Branch("b").head(5))
     assert signing.batch(10, None) == ()
     for height in (3, 4):
         branch.grow(height + 1)
