@@ -169,8 +169,8 @@ class Backlog:
         """Returns the rows that some subjects get if all known ones share a round equally."""
         count = len(known)
         total = max(len(self._turns.recorded), 1)
-        limits = _ROUND_ROWS_MAX * count // total, _ROUND_BYTES_MAX
-        return self._store.shares(*limits, known, due_id)
+        rows_max = _ROUND_ROWS_MAX * count // total
+        return self._store.shares(rows_max, _ROUND_BYTES_MAX, known, due_id)
 
     def _of_paced(self, subjects: Sequence[str], due_id: int) -> list[Row]:
         """Returns their rows among a round's worth of arrivals, and a share for each known one."""

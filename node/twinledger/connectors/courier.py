@@ -119,14 +119,20 @@ class RowCourier(Courier):
     async def _intended(self, rows: list[Row], private: Iterable[tuple[str, str]]) -> list[Row]:
         """Sets aside the samples that may be public by an oversight, and returns the other rows."""
         samples = by_subject(row for row in rows if row.kind == Kind.SAMPLE)
-        public = {own[0][1:3]: own for own in samples.values() if own[0].name not in self._declared}
+        public = {
+            (own[0].twin, own[0].name): own
+            for own in samples.values()
+            if own[0].name not in self._declared
+        }
         refused = await refused_series(self._writer.session, public, None, private)
         for series, error in [*refused.items()][:DETAILED_MAX]:
             await self._set_aside(public[series], error)
         if rest := [row for series in [*refused][DETAILED_MAX:] for row in public[series]]:
             detail = "further series have a private name, or are new on twins with private data"
             await self._set_aside(rest, LedgerError(Code.PROPERTY_IS_PRIVATE, detail))
-        return [row for row in rows if row.kind != Kind.SAMPLE or row[1:3] not in refused]
+        return [
+            row for row in rows if row.kind != Kind.SAMPLE or (row.twin, row.name) not in refused
+        ]
 
     async def _send_group(self, ledger: Ledger, group: Group, *, unless_late: bool) -> None:
         limits = self._limits

@@ -121,8 +121,10 @@ class Delivery(RowCourier):
 
     def _private_rows(self) -> PrivateRows:
         if self._private is None or self._private[0] is not self._ledger:
-            parts = self._store, self._on_disk, self._problems, self._copies
-            self._private = self._ledger, PrivateRows(self._writer, *parts)
+            rows = PrivateRows(
+                self._writer, self._store, self._on_disk, self._problems, self._copies
+            )
+            self._private = self._ledger, rows
         return self._private[1]
 
     async def _send_private(self, privacy: Privacy, rows: list[Row]) -> None:
@@ -131,7 +133,7 @@ class Delivery(RowCourier):
         courier.left()
         courier.refused.clear()
         try:
-            await courier.read_terms(by_twin({row[1:3] for row in rows}))
+            await courier.read_terms(by_twin({(row.twin, row.name) for row in rows}))
         except LedgerError as error:
             if error.code is not Code.PROTOCOL_TOO_OLD:
                 raise

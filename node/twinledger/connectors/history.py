@@ -73,8 +73,9 @@ async def _look_up(ledger: Ledger, pending: Pending) -> int | None:
     label = f"transaction {pending.transaction.id.hex()}"
     if (first := read_body(pending.transaction).operations[0]).HasField("commit_segment"):
         with suppress_codes(Code.NOT_A_READER, Code.SERIES_ERASED, Code.CONTENT_UNAVAILABLE):
-            segment = first.commit_segment, pending.transaction.id, pending.height
-            if await is_committed(writer_of(ledger), *segment):
+            if await is_committed(
+                writer_of(ledger), first.commit_segment, pending.transaction.id, pending.height
+            ):
                 return height
             raise Expired(label)
         raise LedgerError(Code.READING_UNCERTAIN, label)

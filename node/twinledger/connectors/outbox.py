@@ -521,7 +521,9 @@ def _as_delay(error: LedgerError, has_private: bool) -> LedgerError:
     """Returns one error for all faces of an outage, without the advice to send again by hand."""
     if error.code is Code.IDENTITY_REVOKED:
         stranded = LedgerError(Code.READINGS_STRANDED, error.summary)
-        step = stranded.next_step + _BEYOND_ERASURE * has_private
+        step = stranded.next_step
+        if has_private:
+            step += _BEYOND_ERASURE
         return LedgerError(stranded.code, stranded.detail, next_step=step)
     is_outage = error.code in RETRYABLE or error.code is Code.EXPIRED
     return LedgerError(Code.READINGS_DELAYED, error.summary) if is_outage else error

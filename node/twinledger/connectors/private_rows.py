@@ -58,7 +58,7 @@ class PrivateRows:
         """Returns the public rows, and the private ones by their readers."""
         table = self._store.private
         if rows and await has_private_series(self._session):
-            await self._learn({row[1:3] for row in rows if row.kind == Kind.SAMPLE})
+            await self._learn({(row.twin, row.name) for row in rows if row.kind == Kind.SAMPLE})
         if not table.series:
             return rows, {}
         public = list[Row]()
@@ -75,11 +75,13 @@ class PrivateRows:
 
     async def without_gone(self, rows: Sequence[Row], terms: KnownTerms) -> list[Row]:
         """Destroys those of some rows that are erased or have expired, and returns the others."""
-        gone = gone_periods(terms, {row[1:3] for row in rows})
+        gone = gone_periods(terms, {(row.twin, row.name) for row in rows})
         kept = list[Row]()
         erased = list[Row]()
         for row in rows:
-            is_gone = gone and any(row.time_us in period for period in gone.get(row[1:3], ()))
+            is_gone = gone and any(
+                row.time_us in period for period in gone.get((row.twin, row.name), ())
+            )
             (erased if is_gone else kept).append(row)
         await self.destroy(erased)
         return kept

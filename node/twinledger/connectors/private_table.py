@@ -32,10 +32,16 @@ def _create(database: sqlite3.Connection, _progress: Progress) -> None:
 MIGRATION: Final = Migration("it notes which readings are private", _create, is_optional=True)
 
 
+class _Span(NamedTuple):
+    """The readers and the retention of a series' rows above an id."""
+
+    after_id: int
+    privacy: Privacy
+
+
 class _Entry(NamedTuple):
     id: int
-    spans: list[tuple[int, Privacy]]
-    """Each holds for the rows above an id."""
+    spans: list[_Span]
 
 
 class PrivateTable:
@@ -60,23 +66,23 @@ class PrivateTable:
 
     def privacy_of(self, row: Row) -> Privacy | None:
         """Returns the readers with which a row was queued; None unless it is private."""
-        entry = self.series.get(row[1:3]) if row.kind == Kind.SAMPLE else None
+        entry = self.series.get((row.twin, row.name)) if row.kind == Kind.SAMPLE else None
         return entry and next(privacy for after, privacy in reversed(entry.spans) if row.id > after)
 
     def note(self, series: Series, privacy: Privacy, after_id: int) -> None:
         """Notes the readers of the rows above an id. A series' first hold for its earlier rows."""
         if (entry := self.series.get(series)) is None:
-            self._put(series, None, [(0, privacy)])
-        elif entry.spans[-1][1] != privacy:
+            self._put(series, None, [_Span(0, privacy)])
+        elif entry.spans[-1].privacy != privacy:
             (first_id,) = self._database.execute("SELECT min(id) FROM queue").fetchone()
-            spans = [*entry.spans, (after_id, privacy)]
-            while first_id and spans[1:] and spans[1][0] < first_id:
-                spans[:2] = [(0, spans[1][1])]
+            spans = [*entry.spans, _Span(after_id, privacy)]
+            while first_id and len(spans) > 1 and spans[1].after_id < first_id:
+                spans[:2] = [_Span(0, spans[1].privacy)]
             self._put(series, entry.id, spans)
 
     def note_seen(self, rows: Iterable[Row]) -> None:
         """Ties the digests of private rows to their series and times."""
-        values = ((self.series[row[1:3]].id, row.time_us, row.digest) for row in rows)
+        values = ((self.series[row.twin, row.name].id, row.time_us, row.digest) for row in rows)
         self._database.executemany(
             "UPDATE seen SET series = ?, time_us = ? WHERE digest = ?", values
         )
@@ -85,10 +91,9 @@ class PrivateTable:
         """Gives all rows of a series its latest readers, so that a retry can mend wrong ones."""
         for series, entry in list(self.series.items()):
             if len(entry.spans) > 1:
-                _, latest = entry.spans[-1]
-                self._put(series, entry.id, [(0, latest)])
+                self._put(series, entry.id, [_Span(0, entry.spans[-1].privacy)])
 
-    def _put(self, series: Series, number: int | None, spans: list[tuple[int, Privacy]]) -> None:
+    def _put(self, series: Series, number: int | None, spans: list[_Span]) -> None:
         text = json.dumps([(after, privacy.readers, privacy.keep_days) for after, privacy in spans])
         put = "INSERT OR REPLACE INTO private VALUES (?, ?, ?, ?)"
         cursor = self._database.execute(put, (number, *series, text))
@@ -124,5 +129,5 @@ class PrivateTable:
             self._database.execute("DELETE FROM applied_erasures WHERE series = ?", (number,))
 
 
-def _span(after_id: int, readers: list[str], keep_days: int | None) -> tuple[int, Privacy]:
-    return after_id, Privacy(tuple(readers), keep_days)
+def _span(after_id: int, readers: list[str], keep_days: int | None) -> _Span:
+    return _Span(after_id, Privacy(tuple(readers), keep_days))

@@ -304,7 +304,10 @@ class Store:
         """Queues the rows that are no repeats."""
         execute, remember = self._database.execute, "INSERT OR IGNORE INTO seen (digest) VALUES (?)"
         kept = [at for at, row in enumerate(rows) if execute(remember, (row.digest,)).rowcount]
-        new = [(*row[:5], row.unit, row.size) for row in map(rows.__getitem__, kept)]
+        new = [
+            (row.kind, row.twin, row.name, row.time_us, row.value, row.unit, row.size)
+            for row in map(rows.__getitem__, kept)
+        ]
         self._database.executemany("INSERT INTO queue VALUES (NULL, ?, ?, ?, ?, ?, ?, ?)", new)
         if self.private.series or any(readers):
             self._note_readers([(rows[at], readers[at] if readers else None) for at in kept])
@@ -335,16 +338,20 @@ class Store:
         first = []
         private = []
         for after_id, (row, privacy) in enumerate(newest, self.last_id() - len(newest)):
-            if row.kind == Kind.SAMPLE and (privacy or row[1:3] in known):
-                first += [] if row[1:3] in known else [row[1:3]]
-                self.private.note(row[1:3], privacy or STAYS_PRIVATE, after_id)
+            if row.kind == Kind.SAMPLE and (privacy or (row.twin, row.name) in known):
+                series = row.twin, row.name
+                if series not in known:
+                    first.append(series)
+                self.private.note(series, privacy or STAYS_PRIVATE, after_id)
                 private.append(row)
         self.private.note_seen(private)
         self._note_earlier(first)
 
     def _note_earlier(self, series: Collection[Series]) -> None:
         """Lets an erasure find the digests of rows that were stored before they were private."""
-        subjects = json.dumps([Row(Kind.SAMPLE, *key, 0, b"").subject for key in series])
+        subjects = json.dumps(
+            [Row(Kind.SAMPLE, twin_id, name, 0, b"").subject for twin_id, name in series]
+        )
         for table in ("queue", "rejected") if series else ():
             query = f"SELECT {ROW} FROM {table} WHERE {_SUBJECT} {_AMONG}"
             self.private.note_seen(map(Row._make, self._database.execute(query, (subjects,))))
@@ -449,9 +456,11 @@ class Store:
         """Returns the oldest rows of each subject: an equal share, or one, while there is room."""
         rows = list[Row]()
         count = max(len(subjects), 1)
-        share = 1 + count_max // count, bytes_max // count
+        share_rows = 1 + count_max // count
+        share_bytes = bytes_max // count
         for subject in subjects:
-            rows += (own := self._first(f"{_SUBJECT} = ?", subject, last_id, *share))
+            own = self._first(f"{_SUBJECT} = ?", subject, last_id, share_rows, share_bytes)
+            rows += own
             if (bytes_max := bytes_max - sum(row.size for row in own)) <= 0:
                 break
         return rows

@@ -201,4 +201,5 @@ class UnusableTable:
 
 
 def _stored(twin: str, name: str) -> Series:
-    return Reading(twin, name, 0, 0).row()[1:3]
+    row = Reading(twin, name, 0, 0).row()
+    return row.twin, row.name

@@ -54,12 +54,15 @@ async def recorded_before(
     twins: Twins, twin_id: str, series: str, file: SampleFile
 ) -> tuple[Samples, FormerSamples]:
     """Returns the series' samples in the file's span of time, and the former ones."""
-    query = twin_id, series, Timestamp(min(file.times_us)), Timestamp(max(file.times_us) + 1)
+    start = Timestamp(min(file.times_us))
+    end = Timestamp(max(file.times_us) + 1)
     try:
         with redirected(lambda _: None):  # only a gap that the file meets is news
-            samples = await twins.samples(*query, partial=True)
+            samples = await twins.samples(twin_id, series, start, end, partial=True)
             _require_seen(samples, file)
-            return samples, former_samples(await twins.corrections(*query, partial=True))
+            return samples, former_samples(
+                await twins.corrections(twin_id, series, start, end, partial=True)
+            )
     except LedgerError as error:
         # Recording says whether an erased series takes samples again.
         if error.code in (Code.SERIES_NOT_FOUND, Code.SERIES_ERASED):

@@ -120,9 +120,9 @@ def _is_shortened_to(names: tuple[str, str], wanted: tuple[str, str]) -> bool:
 
 def _add(samples: SampleFile, run: SampleRun) -> None:
     samples.units |= dict.fromkeys(run.lines if run.unit else (), run.unit)
-    for line, *sample in zip(run.lines, run.times_us, run.values, strict=True):
+    for line, raw_time, raw_value in zip(run.lines, run.times_us, run.values, strict=True):
         try:
-            time_us, value = sample_of(*sample)
+            time_us, value = sample_of(raw_time, raw_value)
         except LedgerError as error:
             raise LedgerError(error.code, f"{run.file}, line {line}: {error.detail}") from None
         samples.times_us.append(time_us)

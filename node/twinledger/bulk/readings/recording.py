@@ -287,9 +287,9 @@ def _account(error: RecordingError, lacking: _Lacking, left_us: Sequence[int]) -
     if is_reordered:
         indexes = sorted(indexes, key=file.times_us.__getitem__)
     left = indexes[-len(left_us) :]
-    row = refused_row(error)
+    _, refused_us = refused_row(error) or (None, None)
     text = "."
-    if refused := [file.lines[i] for i in left if row and file.times_us[i] == row[1]]:
+    if refused := [file.lines[i] for i in left if file.times_us[i] == refused_us]:
         text += f" That sample is in line {refused[0]}."
     text += f" It stopped at line {file.lines[left[0]]} of {file.name}."
     if error.uncertain:

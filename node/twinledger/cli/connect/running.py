@@ -102,7 +102,7 @@ def _show_problem(problem: Problem) -> None:
 
 
 def _show_report(report: Report) -> None:
-    show(Answer(*report, is_bare=True), one_line=True)
+    show(Answer(report.record, report.text, is_bare=True), one_line=True)
 
 
 async def _show_checks(results: AsyncIterator[tuple[str, str | LedgerError]]) -> bool:

@@ -105,8 +105,15 @@ def _check_database(checker: Checker, *, repairs: bool, with_tables: bool) -> An
 def _check_tables(
     checker: Checker, heights: range | None, *, repairs: bool, is_sound: bool
 ) -> "TablesCheck | None":
-    mirror = checker.database, checker.folder, checker.chain_id, checker.progress
-    return check_iceberg(*mirror, heights=heights, repairs=repairs, is_sound=is_sound)
+    return check_iceberg(
+        checker.database,
+        checker.folder,
+        checker.chain_id,
+        checker.progress,
+        heights=heights,
+        repairs=repairs,
+        is_sound=is_sound,
+    )
 
 
 def _database_error(checked: MirrorCheck, *, repairs: bool) -> LedgerError | None:

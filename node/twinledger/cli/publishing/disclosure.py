@@ -57,8 +57,8 @@ def announcement(reach: Reach, old: PublicSettings, new: PublicSettings) -> list
     ]:
         lines.append(f"Pages of {', '.join(wholes)} link to those that are their parts.")
     lines += _ended(previous, publication)
-    more = [_OF_SERIES] * _has_series(publication) + [_OF_PARTS] * bool(publication.parts or wholes)
-    return [*lines, " ".join([_IN_EVERY_PROOF, *more]), FOR_GOOD]
+    has_parts = bool(publication.parts or wholes)
+    return [*lines, _proof_note(publication, has_parts=has_parts), FOR_GOOD]
 
 
 def labels_announcement(company: str, new: Publication, previous: Publication | None) -> list[str]:
@@ -77,8 +77,17 @@ def labels_announcement(company: str, new: Publication, previous: Publication | 
         *_order_notes(new),
         *_ended(previous, new),
     ]
-    more = [_OF_SERIES] * _has_series(new) + [_OF_PARTS] * bool(new.parts)
-    return [*lines, " ".join([_IN_EVERY_PROOF, *more]), FOR_GOOD]
+    return [*lines, _proof_note(new, has_parts=bool(new.parts)), FOR_GOOD]
+
+
+def _proof_note(publication: Publication, *, has_parts: bool) -> str:
+    """Returns the line that says what the proofs of a page disclose."""
+    sentences = [_IN_EVERY_PROOF]
+    if _has_series(publication):
+        sentences.append(_OF_SERIES)
+    if has_parts:
+        sentences.append(_OF_PARTS)
+    return " ".join(sentences)
 
 
 def _ended(previous: Publication | None, new: Publication) -> list[str]:

@@ -110,7 +110,7 @@ def correct(
     source = None if file is None else read_source(file, series, mapping, connection, as_text=text)
 
     async def send(ledger: Ledger) -> Corrected:
-        sample = (twin_id, series, Timestamp(time_us))
+        sample_time = Timestamp(time_us)
         terms = dict[str, Any](reason=reason)
         for argument, typed in (("old", old), ("value", value)):
             if typed is not None:
@@ -121,9 +121,9 @@ def correct(
             terms["samples"] = await ledger.readings.read_file(twin_id, series, source)
         if asking_terms():
             prepare = ledger.prepare.withdraw if withdraw else ledger.prepare.correct
-            await ask(ledger, await prepare(*sample, **terms))
+            await ask(ledger, await prepare(twin_id, series, sample_time, **terms))
         change = ledger.twins.withdraw if withdraw else ledger.twins.correct
-        return await change(*sample, **terms, dry_run=dry_run)
+        return await change(twin_id, series, sample_time, **terms, dry_run=dry_run)
 
     result = connection.run(send)
     return Answer(

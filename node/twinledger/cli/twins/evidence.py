@@ -153,8 +153,16 @@ def evidence(
         raise click.UsageError("--values names nothing; leave it out to get all values")
     if alarm == "":
         raise click.UsageError("--alarm names nothing; give the name of an alarm")
-    names = split_names(values), with_parts, split_names(relationships)
-    request = CaseRequest(twin_id, from_us, to_us, *names, kilobytes, alarm or "")
+    request = CaseRequest(
+        twin_id,
+        from_us,
+        to_us,
+        values=split_names(values),
+        with_parts=with_parts,
+        relationships=split_names(relationships),
+        kilobytes=kilobytes,
+        alarm=alarm or "",
+    )
     case = _assemble(request, connection, files)
     narrate(_disclosure_lines(case))
     if not (yes or dry_run):

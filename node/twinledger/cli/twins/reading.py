@@ -4,7 +4,7 @@ from collections.abc import AsyncGenerator, Collection, Iterator, Mapping, Seque
 from contextlib import aclosing
 from dataclasses import fields
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import click
 
@@ -255,25 +255,35 @@ def _relationships_table(
     return table_text(("RELATIONSHIP", "TARGET", "PROPERTIES")[:width], rows)
 
 
+class _PropertyEntry(NamedTuple):
+    section: str
+    path: str
+    text: str
+    origin: Origin
+    readers: str
+
+
 def _properties_table(twin: Twin, units: Mapping[str, str], full: bool) -> str:
     """Returns one table of public and private properties; an empty text if there are none."""
-    entries: list[tuple[str, str, str, Origin, str]] = []
+    entries: list[_PropertyEntry] = []
     for public in twin.properties:
         text = value_text(public.value, full=full) + units.get(public.path, "")
-        entries.append((public.section.value, public.path, text, public.origin, ""))
+        entries.append(_PropertyEntry(public.section.value, public.path, text, public.origin, ""))
     opened = {content.path: content for content in twin.opened}
     private = [content for content in twin.contents if not content.reference.is_file]
     for content in private:
         section, _, path = content.path.partition("/")
         if content.erasure and content.erased:
-            entries.append((section, path, "(erased)", content.erasure, ""))
+            entries.append(_PropertyEntry(section, path, "(erased)", content.erasure, ""))
         else:
             text = private_value_text(opened.get(content.path), full=full, unit=units.get(path, ""))
-            entries.append((section, path, text, content.origin, ", ".join(content.readers)))
+            entries.append(
+                _PropertyEntry(section, path, text, content.origin, ", ".join(content.readers))
+            )
     if not entries:
         return ""
     if private:
-        entries.sort(key=lambda entry: (entry[0] != Section.REPORTED.value, entry[1]))
+        entries.sort(key=lambda entry: (entry.section != Section.REPORTED.value, entry.path))
     columns = ("PROPERTY", "SIDE", "VALUE", "BY", "OBSERVED", "BLOCK TIME", "PRIVATE FOR")
     rows = [
         (

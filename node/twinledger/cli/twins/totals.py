@@ -115,16 +115,18 @@ def totals(
     time_text = hour_text if zone is None else partial(local_text, zone=zone)
 
     async def work(ledger: Ledger) -> tuple[list[Totals], list[str]]:
-        query = (twin_id, series, from_us, to_us)
         twins = ledger.twins
         if every and zone:
             tz = zone_name(zone)
-            periods = twins.calendar_totals(*query, every=every, tz=tz, partial=is_partial)
+            periods = twins.calendar_totals(
+                twin_id, series, from_us, to_us, every=every, tz=tz, partial=is_partial
+            )
             rows = [row async for row in periods]
         elif hourly and out is None:
-            rows = [row async for row in twins.hourly_totals(*query, partial=is_partial)]
+            hours = twins.hourly_totals(twin_id, series, from_us, to_us, partial=is_partial)
+            rows = [row async for row in hours]
         else:
-            rows = [await twins.totals(*query, partial=is_partial)]
+            rows = [await twins.totals(twin_id, series, from_us, to_us, partial=is_partial)]
         is_empty = not any(row.count for row in rows)
         return rows, await emptiness_lines(ledger, twin_id, series) if is_empty else []
 

@@ -170,8 +170,10 @@ def create(*, dry_run: bool, connection: Connection, **typed: Any) -> Answer:
     twin_id = typed["twin_id"]
 
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
-        values = await _parsed(ledger, twin_id, typed, typed["model"])
-        return await submit_or_simulate(ledger, [_creation(typed, *values)], dry_run=dry_run)
+        reported, desired = await _parsed(ledger, twin_id, typed, typed["model"])
+        return await submit_or_simulate(
+            ledger, [_creation(typed, reported, desired)], dry_run=dry_run
+        )
 
     notes = [] if twin_name(twin_id) == twin_id else [f"Its id in the ledger is `{twin_id}`."]
     return write_answer(connection.run(send), notes=notes)
@@ -197,15 +199,15 @@ async def _create_private(ledger: Ledger, typed: Mapping[str, Any], dry_run: boo
     twin_id = typed["twin_id"]
     empty = _creation(typed, {}, {})
     # A mistake should leave no empty twin behind, so all is tried out first.
-    values = await _parsed(ledger, twin_id, typed, typed["model"], strict=True)
+    reported, desired = await _parsed(ledger, twin_id, typed, typed["model"], strict=True)
     alone = Sending.alone(ledger)  # a new twin has no sign-off
     await alone.simulate(empty)
-    puts = await _stage(alone, typed, *values, dry_run=True)
+    puts = await _stage(alone, typed, reported, desired, dry_run=True)
     result: TransactionReceipt | Simulation = await alone.simulate(empty, *puts)
     if not dry_run:
         await ledger.submit(empty)
         try:
-            puts = await _stage(ledger, typed, *values, dry_run=False)
+            puts = await _stage(ledger, typed, reported, desired, dry_run=False)
             result = await ledger.submit(*puts)
         except LedgerError:
             advice = f"{twin_id} was created. To try its values again, use `set`."
@@ -314,10 +316,12 @@ async def _staged(
     public = {name: [text for text in typed[name] if text not in private[name]] for name in _VALUED}
     is_mixed = any([*public.values(), typed["delete"], typed["increment"]])
     twin_id = typed["twin_id"]
-    hidden = await _parsed(ledger, twin_id, private)
+    private_reported, private_desired = await _parsed(ledger, twin_id, private)
     plain = [_update(typed, *await _parsed(ledger, twin_id, public))] if is_mixed else []
     version = None if is_mixed else typed["expected_version"]
-    return plain, await _stage(ledger, typed, *hidden, version, dry_run=dry_run)
+    return plain, await _stage(
+        ledger, typed, private_reported, private_desired, version, dry_run=dry_run
+    )
 
 
 async def _stage(
@@ -361,11 +365,13 @@ def relate(*, replace: bool, dry_run: bool, connection: Connection, **typed: Any
 
     Each KEY=VALUE is a property of the relationship, which needs protocol 2.
     """
-    ends = (typed["source"], typed["name"], typed["other"])
+    source = typed["source"]
+    name = typed["name"]
+    target = typed["other"]
     version = typed["expected_version"]
-    steps = [operations.unrelate(*ends, expected_version=version)] if replace else []
+    steps = [operations.unrelate(source, name, target, expected_version=version)] if replace else []
     # This finds mistakes before any node is asked.
-    plain = operations.relate(*ends, properties=assignments(typed["values"])).relate
+    plain = operations.relate(source, name, target, properties=assignments(typed["values"])).relate
 
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
         prefix = f"{plain.name}/"
@@ -373,7 +379,7 @@ def relate(*, replace: bool, dry_run: bool, connection: Connection, **typed: Any
         parsed = await ledger.twins.parse(plain.source_id, texts, slot=Slot.RELATIONSHIP)
         values = {path.removeprefix(prefix): value for path, value in parsed.items()}
         added = operations.relate(
-            *ends, expected_version=None if replace else version, properties=values
+            source, name, target, expected_version=None if replace else version, properties=values
         )
         return await submit_or_simulate(ledger, [*steps, added], dry_run=dry_run)
 
