@@ -111,7 +111,10 @@ def list_approvals(closed: bool, limit: int, before: int | None, connection: Con
 
 
 async def _outdated(ledger: Ledger, approvals: Sequence[Approval]) -> dict[int, bool]:
-    """Returns whether the first open approvals are outdated. Those for this identity come first."""
+    """Returns, by number, whether open approvals are outdated.
+
+    It checks at most `_CHECKED_MAX`, beginning with the approvals that wait for this identity.
+    """
     checked = [approval for approval in approvals if approval.status is ApprovalStatus.OPEN]
     checked.sort(key=lambda approval: not approval.waits_for_me)
     outdated = {}

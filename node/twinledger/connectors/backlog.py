@@ -27,17 +27,17 @@ _SHARE_ROWS_MIN: Final = 16
 _SHARE_ROWS_MAX: Final = 500
 """The rows of a series in one turn, unless few series wait. More would save next to nothing."""
 _LINE_ROUNDS: Final = 20
-"""The series share so many rounds, or one for each second that the outbox collects."""
+"""The line is spread over this many rounds, or `max_age_seconds` rounds if that is more."""
 _TURN_SUBJECTS_MAX: Final = 320
 """A wider twin takes several turns: no transaction holds all its series anyway."""
 _MARGIN_SECONDS: Final = 60.0
 _MARGIN_PART: Final = 0.25
-"""A twin is paced once no more than so many seconds, or this part, of a duration is left."""
+"""A twin is paced once at most `_MARGIN_SECONDS`, or this fraction, of a duration is left."""
 _SECTIONS: Final[dict[str, str]] = {Kind.SAMPLE: SERIES, Kind.PROPERTY: "reported/"}
 
 
 class Backlog:
-    """Chooses the oldest rows of some subjects. It is used only while nothing is being sent."""
+    """Chooses the rows of each round. It is used only while nothing is being sent."""
 
     def __init__(
         self, store: Store, turns: Turns, one_by_one: bool, max_age_seconds: float
@@ -166,14 +166,14 @@ class Backlog:
         self._share = int(max(of_round, min(of_line, self._share_max)))
 
     def _shares(self, known: Sequence[str], due_id: int) -> list[Row]:
-        """Returns the rows that some subjects get if all known ones share a round equally."""
+        """Returns the rows that `known` get if all recorded subjects share a round equally."""
         count = len(known)
         total = max(len(self._turns.recorded), 1)
         rows_max = _ROUND_ROWS_MAX * count // total
         return self._store.shares(rows_max, _ROUND_BYTES_MAX, known, due_id)
 
     def _of_paced(self, subjects: Sequence[str], due_id: int) -> list[Row]:
-        """Returns their rows among a round's worth of arrivals, and a share for each known one."""
+        """Returns the subjects' rows in a round's worth of arrivals, and the known ones' shares."""
         if not (firsts := self._store.following(chosen := dict.fromkeys(subjects, 0))):
             return []
         first_id = min(row.id for row in firsts)
@@ -185,7 +185,7 @@ class Backlog:
         return self._in_step(self._without_overtaking(in_order(rows), known), leading, due_id)
 
     def _without_overtaking(self, rows: list[Row], known: Iterable[str]) -> list[Row]:
-        """Ends a compared twin's rows at its first that stays. Else slow subjects run ahead."""
+        """Cuts a compared twin's rows at its first unsent row, so that no subject runs ahead."""
         twin_ids = set(map(twin_of, self._compared))
         sent = {row.subject: row.id for row in rows}
         last_ids = {

@@ -81,7 +81,7 @@ class RowCourier(Courier):
         self._is_searching = False
         """Whether the rest of this group is simulated before it is sent."""
         self._rows: Sequence[Row] = ()
-        """Those of the latest transaction."""
+        """The rows of the latest transaction."""
 
     @abstractmethod
     async def _commit(self, plan: WritePlan, /) -> None:
@@ -99,7 +99,7 @@ class RowCourier(Courier):
     async def _take_turn(
         self, ledger: Ledger, rows: list[Row], *, is_backlog: bool
     ) -> tuple[list[Row], list[Row], list[Group]]:
-        """Sends some public rows. Returns those with a twin, those without, and the sent groups."""
+        """Sends public rows. Returns the rows with a twin, those without, and the groups sent."""
         has_properties = any(row.kind == Kind.PROPERTY for row in rows)
         unless_late = has_properties and Feature.LATE_VALUES.is_in(
             (await ledger.consortium()).protocol_in_force
@@ -231,7 +231,7 @@ class RowCourier(Courier):
         await self._set_aside(rows, LedgerError(Code.READING_LATE, detail))
 
     async def _reject_unlisted(self, rows: Sequence[Row]) -> None:
-        """Pauses nothing: that would only keep an inventor's readings in the queue."""
+        """Sets aside the rows of unknown twins. Pausing them would only keep them in the queue."""
         for code, is_property in ((Code.TWIN_NOT_FOUND, False), (Code.PROPERTY_UNSEEN, True)):
             if chosen := [row for row in rows if (row.kind == Kind.PROPERTY) == is_property]:
                 await self._set_aside(

@@ -70,7 +70,7 @@ class Delivery(RowCourier):
         self._turns.end_pauses()
 
     async def send_round(self, ledger: Ledger, due_id: int) -> bool:
-        """Sends some of the rows up to an id, and returns whether more of them may wait.
+        """Sends one round of the rows up to `due_id`, and returns whether more may wait.
 
         Raises:
             LedgerError: the ledger or the disk takes nothing now. It is safe to call again.

@@ -1,4 +1,4 @@
-"""Fits readings by what no operation carries: their units, and whether they were untyped text.
+"""Converts readings to the unit and the type that their twin's model declares.
 
 All other fitting, and the refusal of a value that fits in no form, is left to the plan.
 """

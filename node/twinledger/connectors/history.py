@@ -1,4 +1,4 @@
-"""Settles an outbox's transaction. If the nodes have forgotten it, a twin's history decides.
+"""Finds the outcome of an outbox's pending transaction, from the nodes or from a twin's history.
 
 That history is proven to be complete. A segment is in no history, so its day's list decides.
 """

@@ -168,7 +168,7 @@ class Outbox:
 
     @property
     def has_private_series(self) -> bool:
-        """Whether some of its readings are private. A connector then logs no values."""
+        """Whether the outbox has private readings. A connector then logs no values."""
         return bool(self._privacy or (self._stack and self._store.private.series))
 
     async def __aenter__(self) -> Self:

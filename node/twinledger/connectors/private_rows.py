@@ -74,7 +74,7 @@ class PrivateRows:
             await self._on_disk(self._store.make_private, private)
 
     async def without_gone(self, rows: Sequence[Row], terms: KnownTerms) -> list[Row]:
-        """Destroys those of some rows that are erased or have expired, and returns the others."""
+        """Destroys the `rows` that are erased or have expired, and returns the others."""
         gone = gone_periods(terms, {(row.twin, row.name) for row in rows})
         kept = list[Row]()
         erased = list[Row]()
@@ -119,7 +119,7 @@ class PrivateRows:
         self._sweep_at = time.monotonic() + _SWEEP_SECONDS
 
     async def _destroy_marks(self, marks: Mapping[str, bytes]) -> None:
-        """Destroys those of messages that arrived, or were confirmed, after an erasure."""
+        """Destroys the marks of messages that arrived, or were confirmed, after an erasure."""
         try:
             if not await self._on_disk(self._store.destroy_marks, marks) and self._has_destroyed:
                 await self._on_disk(self._store.erase, {}, {})  # once, when the source has stopped

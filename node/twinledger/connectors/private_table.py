@@ -70,7 +70,7 @@ class PrivateTable:
         return entry and next(privacy for after, privacy in reversed(entry.spans) if row.id > after)
 
     def note(self, series: Series, privacy: Privacy, after_id: int) -> None:
-        """Notes the readers of the rows above an id. A series' first hold for its earlier rows."""
+        """Notes the readers of the rows above `after_id`, or of all rows if the series is new."""
         if (entry := self.series.get(series)) is None:
             self._put(series, None, [_Span(0, privacy)])
         elif entry.spans[-1].privacy != privacy:
@@ -100,7 +100,7 @@ class PrivateTable:
         self.series[series] = _Entry(cursor.lastrowid or 0, spans)
 
     def choose(self, gone: Mapping[Series, Iterable[range]]) -> None:
-        """Destroys the digests of some periods, and lets `IS_GONE` find their rows."""
+        """Destroys the digests of the periods in `gone`, and lets `IS_GONE` find their rows."""
         execute = self._database.execute
         execute("DROP TABLE IF EXISTS gone")
         execute("CREATE TEMP TABLE gone (number INTEGER, of_twin TEXT, of_name TEXT, first, last)")

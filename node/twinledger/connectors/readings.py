@@ -1,4 +1,4 @@
-"""The things that a connector puts into an outbox, and the rows in which they wait."""
+"""`Reading` and `Answer`, which a connector puts into an outbox, and `Row`, their stored form."""
 
 import hashlib
 from collections.abc import Iterator, Sequence

@@ -29,7 +29,7 @@ class Screening:
 
     @property
     def is_spent(self) -> bool:
-        """Whether the ledger has rejected so many transactions that a node is believed instead."""
+        """Whether the budget of rejections is used up, so that a node's simulation is believed."""
         owed = (self._paid_off_at - time.monotonic()) / _SECONDS_PER_REJECTION
         return owed > REJECTIONS_MAX - 1
 
@@ -83,7 +83,7 @@ class Screening:
     async def _reasons(
         self, ledger: Ledger, rows: Sequence[Row], twins: dict[str, Twin]
     ) -> dict[str, LedgerError]:
-        """Does the same for properties of one twin, which it adds to `twins`."""
+        """Returns why properties of one twin may be private. Adds the twin to `twins` if read."""
         reasons = {}
         private = await ledger.content.private_paths(rows[0].twin)
         public = await self._public(ledger, rows[0].twin, twins)

@@ -317,7 +317,7 @@ class Store:
         self._count(accepted=count, waiting=count, waiting_bytes=size, repeats=len(rows) - count)
 
     def due_messages(self) -> dict[int, Unusable]:
-        """Returns some of the unusable messages for which a retry was requested, by number."""
+        """Returns a batch of the unusable messages for which a retry was requested, by number."""
         with _typed_errors(self._path):
             return self._unusable.due(_REREAD_BYTES_MAX)
 
@@ -389,7 +389,7 @@ class Store:
         self._empty_log()
 
     def erase(self, gone: Mapping[Series, Iterable[range]], marks: Mapping[str, bytes]) -> int:
-        """Leaves no trace of some periods and marks in the files; returns the number of rows."""
+        """Erases every trace of the periods in `gone` and of `marks`; returns how many rows."""
         with self._step() as execute:
             self.private.choose(gone)
             totals = f"SELECT count(*), coalesce(sum(size), 0) FROM queue WHERE {IS_GONE}"
@@ -404,7 +404,7 @@ class Store:
         return count
 
     def erase_messages(self, gone: Mapping[Series, Iterable[range]]) -> int:
-        """Deletes the unusable messages that may hold a sample of some periods; returns how many.
+        """Deletes the unusable messages that may hold a sample in `gone`; returns how many.
 
         Only `erase` makes sure that they leave no trace.
         """

@@ -17,7 +17,7 @@ from twinledger.connectors.readings import Kind, Row
 _NEW_SUBJECTS_MIN: Final = 64
 """How many new subjects a round tries. That doubles while more wait and none is rejected."""
 _SIBLINGS_MAX: Final = 256
-"""How many more it tries in order to take whole twins, unless some were just rejected."""
+"""How many more new subjects a round tries to complete their twins, unless after a rejection."""
 _TRANSACTIONS_MAX: Final = 16
 """The most rows of one subject in a round, where each may need a transaction of its own."""
 _PAUSE_SECONDS_MIN: Final = 2.0
@@ -67,7 +67,7 @@ class Turns:
         self._pauses = {key: pause._replace(ends_at=0) for key, pause in self._pauses.items()}
 
     def strays(self, rows: Iterable[Row]) -> list[Row]:
-        """Returns the rows of new subjects, if these are too many and some were just rejected."""
+        """Returns the rows of new subjects, if they are too many just after a rejection."""
         new = [row for row in rows if row.subject not in self.recorded] if self.rejected else []
         return new if len(by_subject(new)) > _NEW_SUBJECTS_MIN else []
 

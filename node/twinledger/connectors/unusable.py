@@ -174,7 +174,7 @@ class UnusableTable:
         return True
 
     def erase(self, gone: Mapping[Series, Iterable[range]], numbers: Mapping[Series, int]) -> int:
-        """Deletes those that may hold a sample of some periods, and returns how many.
+        """Deletes the messages that may hold a sample in `gone`, and returns how many.
 
         An erased period can reach into the future. So it takes the messages of unknown series only
         once, or one erasure would keep the outbox from holding any.

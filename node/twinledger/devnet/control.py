@@ -92,7 +92,7 @@ class Devnet:
         return replace(self, layout=layout), current
 
     async def look(self) -> tuple[Self, list[NodeView]]:
-        """Asks the nodes, and then does as `follow`."""
+        """Asks the nodes; returns the devnet as the ledger has it, and its nodes' views."""
         return self.follow(await view_nodes(self.layout))
 
     def process(self, node: NodeEntry) -> NodeProcess:

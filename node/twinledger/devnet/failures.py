@@ -1,4 +1,4 @@
-"""Turns the stop of a devnet's node into an error whose advice works on that devnet."""
+"""Explains why a devnet's node stopped, as an error whose advice works on that devnet."""
 
 import json
 from contextlib import suppress

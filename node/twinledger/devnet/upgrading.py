@@ -1,4 +1,4 @@
-"""The vote of a devnet's admins for a newer protocol version."""
+"""Has a devnet's admins vote for a newer protocol version."""
 
 from collections.abc import Sequence
 from contextlib import AsyncExitStack

@@ -40,8 +40,8 @@ class Compared(NamedTuple):
     """The lines of a file that the series lacks.
 
     Attributes:
-        indexes: Those that would be added, with the conflicts.
-        changes: Those that correct a sample.
+        indexes: The indexes of the samples that would be added, with the conflicts.
+        changes: The corrections that the file makes to recorded samples.
         conflicts: By index, what the ledger has instead, as the end of a sentence.
     """
 

@@ -1,4 +1,4 @@
-"""Takes the samples of one series from the reader of tables."""
+"""Extracts the samples of one series from a table, with the table reader that imports use."""
 
 from contextlib import suppress
 from dataclasses import replace

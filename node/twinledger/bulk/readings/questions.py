@@ -1,4 +1,4 @@
-"""States all questions about a table of one series, with only the options that its command has."""
+"""Rewords the questions about a table, naming only the options of a command for one series."""
 
 import re
 from typing import Final

@@ -17,7 +17,7 @@ RESUME: Final = "The same command, without --force, records what is missing."
 
 @frozen
 class Readership:
-    """Who gets some private samples, and how many days they are kept; 0 is for ever."""
+    """The readers of private samples, and how many days the samples are kept (0: for ever)."""
 
     readers: Sequence[str]
     keep_days: int

@@ -44,7 +44,7 @@ def import_command(files: Sequence[str], options: Options, *open_words: str) -> 
 
 
 def with_answers(options: Options, answers: Sequence[FileAnswer]) -> Options:
-    """Returns options with some answers, whose blanks become placeholders."""
+    """Returns `options` with `answers` added. A blank in an answer becomes a placeholder."""
     for answer in answers:
         options = answer.filled(placeholder(answer.blank)).added_to(options)
     return options

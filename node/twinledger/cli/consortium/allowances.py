@@ -1,4 +1,4 @@
-"""`consortium allowances`: how much each member may write in a day, and how much it has."""
+"""`consortium allowances`: how much each member may write in a day, and how much it has written."""
 
 from collections.abc import Sequence
 from typing import Any

@@ -1,4 +1,4 @@
-"""`twinledger keygen`."""
+"""`twinledger keygen`: creates a key for an identity."""
 
 from pathlib import Path
 

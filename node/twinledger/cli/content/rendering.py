@@ -1,4 +1,4 @@
-"""Names, sizes, private values and the progress of a transfer, as text for people."""
+"""Renders names, sizes, private values and the progress of a transfer as text."""
 
 import sys
 from collections.abc import Callable, Iterable, Iterator

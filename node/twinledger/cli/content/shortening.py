@@ -1,4 +1,4 @@
-"""`twin shorten`: gives the samples that a private series has a shorter retention."""
+"""`twin shorten`: shortens the retention of the existing samples of a private series."""
 
 from pathlib import Path
 

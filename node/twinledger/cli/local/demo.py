@@ -1,4 +1,4 @@
-"""The command `twinledger demo`."""
+"""`twinledger demo`: runs a demonstration on this machine."""
 
 import shutil
 import signal

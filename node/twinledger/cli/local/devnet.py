@@ -57,7 +57,7 @@ _COLUMNS: Final = {
     "PID": "pid",
     "CLIENT ADDRESS": "client_address",
 }
-"""Each with its key in the JSON. Those that change come first: a narrow terminal cuts the rest."""
+"""Each column's key in the JSON. Changing columns come first, since a narrow terminal cuts off."""
 
 
 @click.group(

@@ -1,4 +1,4 @@
-"""`twinledger mirror compact`: frees the passing totals that release 1.1.0 stored."""
+"""`twinledger mirror compact`: frees the superseded totals that release 1.1.0 stored."""
 
 from contextlib import closing
 

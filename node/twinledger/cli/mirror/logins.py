@@ -1,4 +1,4 @@
-"""`twinledger mirror login`: who may look at a mirror."""
+"""`twinledger mirror login`: manages the logins of a mirror's users."""
 
 import functools
 import os

@@ -1,4 +1,4 @@
-"""`twinledger mirror status`."""
+"""`twinledger mirror status`: reports the state of a mirror."""
 
 from collections.abc import Iterator
 from contextlib import closing

@@ -1,4 +1,4 @@
-"""`twinledger mirror webhook`: tests, events that are set aside, and stopped webhooks."""
+"""`twinledger mirror webhook`: tests webhooks, and handles stopped ones and set-aside events."""
 
 import asyncio
 import functools

@@ -1,4 +1,4 @@
-"""The `twinledger node` commands. The work itself is done by ``maintenance``, the SDK and the node.
+"""The `twinledger node` commands, which call ``server.maintenance``, the SDK and the server.
 
 Read in this order: ``group`` (the table), ``setup``, ``run`` (init, run), ``check``, ``status``,
 ``operating`` (transfer-leadership, drain, shut-out), ``token``, ``rotation``, ``backup``,

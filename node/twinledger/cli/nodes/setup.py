@@ -1,4 +1,4 @@
-"""`twinledger node setup`: from a signed genesis file or an admission to a node that can run."""
+"""`twinledger node setup`: prepares a node to run, from a signed genesis file or an admission."""
 
 from collections.abc import Iterator
 from pathlib import Path

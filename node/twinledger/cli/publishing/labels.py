@@ -1,4 +1,4 @@
-"""Draws QR codes and labels: for the terminal, one to a file, a sheet, or a printer's table."""
+"""Draws QR codes and labels: on the terminal, or as single files, a sheet or a printer's table."""
 
 import csv
 import html

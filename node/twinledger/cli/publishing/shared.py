@@ -66,7 +66,7 @@ def content_options[Command: Callable[..., Any]](command: Command) -> Command:
 
 
 def require_room(values: Sequence[str], parts: Sequence[str]) -> None:
-    """Raises a usage error if a page cannot have so many values and relationships."""
+    """Raises a usage error if `values` or `parts` are more than one page can have."""
     if len(values) > VALUES_MAX or len(parts) > PARTS_MAX:
         raise click.UsageError(
             f"a page has at most {VALUES_MAX} values and {PARTS_MAX} relationships"

@@ -1,4 +1,4 @@
-"""A mirror's public pages as the commands see them: their settings, and whether they are served."""
+"""Loads the settings of a mirror's public pages, and finds out whether the pages are served."""
 
 import shlex
 import time

@@ -3,8 +3,8 @@
 Read in this order:
 
 * ``lazy_group`` finds and runs a command, and ``examples`` gives it its help and `--json`.
-* ``answers`` prints what a command returns. ``output`` and ``rendering`` make the text, and
-  ``dry_runs`` and ``proving`` make the answers for writes and proofs.
+* ``answers`` prints the `Answer` that a command returns. ``output``, ``rendering`` and ``sizes``
+  make the text, and ``dry_runs`` and ``proving`` make the answers for writes and proofs.
 * ``failures`` reports errors, with the next steps of ``advice``.
 * ``options``, ``arguments``, ``table_options`` and ``consent`` parse the command line.
 * ``profiles``, ``connection`` and ``passphrases`` find nodes and keys. ``sending`` adds further

@@ -1,4 +1,4 @@
-"""Ctrl-C while a command's event loop runs, and while the command then reports what it did."""
+"""Handles Ctrl-C while a command's event loop runs, and while the command reports what it did."""
 
 import _thread
 import asyncio

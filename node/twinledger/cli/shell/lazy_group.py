@@ -80,7 +80,7 @@ class LazyGroup(ExampledGroup):
         return self._lazy_commands[name].help
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
-        """Completes a command's name without importing any: some may lack their libraries."""
+        """Completes a command's name without importing commands, which may lack their libraries."""
         commands = [
             CompletionItem(name, help=_short(entry.help) if self._shortens_hints else entry.help)
             for name, entry in self._lazy_commands.items()

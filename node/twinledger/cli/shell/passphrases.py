@@ -39,7 +39,7 @@ def ask_passphrase(path: Path) -> bytes:
 
 
 def ask_pin(path: Path) -> bytes:
-    """Does the same for the PIN of the token that a key file refers to."""
+    """Returns the PIN of the token that a key file refers to; prompts only on a terminal."""
     if _is_set() or not sys.stdin.isatty():
         _meta()[_SERVED_AS_PIN] = True
         return passphrase_of_environment(path)

@@ -1,4 +1,4 @@
-"""Values, operations, outcomes, differences and warnings as one line of text each."""
+"""Renders values, operations, outcomes, differences and warnings as one line of text each."""
 
 import json
 from collections.abc import Iterable, Sequence

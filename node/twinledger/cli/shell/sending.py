@@ -1,4 +1,4 @@
-"""What holds for every transaction that a command sends: its further signers, and Ctrl-C.
+"""Adds a command's co-signers to every transaction that it sends, and stops sending at Ctrl-C.
 
 Both are properties of the command's client, not arguments of its calls. So they also apply to the
 transactions that the SDK builds by itself, and no command can forget to pass them on.
@@ -58,11 +58,11 @@ class Sending:
 
     @staticmethod
     def of(ledger: Ledger) -> "Sending":
-        """Returns the one that a command's client is attached to."""
+        """Returns the sender that a command's client is attached to."""
         return _attached[ledger]
 
     def attach(self, ledger: Ledger) -> Ledger:
-        """Returns a client that sends through this."""
+        """Returns a client that sends through this sender."""
         attached = ledger.with_options(
             co_signers=self.co_signers,
             refuse_misfits=True,

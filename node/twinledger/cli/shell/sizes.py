@@ -1,4 +1,4 @@
-"""Sizes and their growth as text."""
+"""Renders storage sizes and their growth as text."""
 
 import re
 from collections.abc import Iterator

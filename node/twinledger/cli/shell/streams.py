@@ -1,4 +1,4 @@
-"""Standard output and standard error that cannot be written, as to a closed pipe or a full disk."""
+"""Handles standard output and error that cannot be written, as with a closed pipe or full disk."""
 
 import os
 import sys

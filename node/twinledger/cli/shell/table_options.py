@@ -1,4 +1,4 @@
-"""The options that say how a table is read. They need no extra, because `verify` has some."""
+"""The options that say how a table is read. They need no extra, since `verify` uses several."""
 
 import functools
 import re

@@ -110,7 +110,7 @@ class Report:
             self.output_error = self.output_error or error
 
     async def wait_for_in_flight(self, count_max: int) -> None:
-        """Waits until at most so many lines have no outcome yet."""
+        """Waits until at most `count_max` lines have no outcome yet."""
         while len(self._in_flight) > count_max:
             self._answered.clear()
             await self._answered.wait()

@@ -1,4 +1,4 @@
-"""`twinledger twin hand-over`, `twin custody` and `twin report-custody`: who has a twin's thing."""
+"""`twinledger twin hand-over`, `custody` and `report-custody`: who holds the physical asset."""
 
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""From a message's payload to readings, for every connector that has a settings file.
+"""Maps the payload of a message to readings, for every connector that has a settings file.
 
 Read in this order: ``settings`` (the shared tables), ``payloads``, ``clocks`` and ``remarks``.
 """

@@ -1,4 +1,4 @@
-"""The clocks of devices: what a local time means, and whether a clock has jumped back."""
+"""Interprets the local times of devices, and detects a clock that has jumped back."""
 
 from datetime import datetime, tzinfo
 from typing import Final

@@ -1,4 +1,4 @@
-"""The remarks of `--check` on a mapping."""
+"""Writes the remarks that `--check` prints about a mapping."""
 
 from collections.abc import Iterable
 from contextlib import aclosing

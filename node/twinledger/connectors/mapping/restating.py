@@ -1,4 +1,4 @@
-"""Applies today's mapping to a stored reading that was in doubt, so that a retry settles it."""
+"""Applies the current mapping to a stored reading of unclear type or unit, before its retry."""
 
 from twinledger.connectors.mapping.settings import Destination, PayloadMapping
 from twinledger.connectors.readings import NUMBER_OR_TEXT, Row

@@ -50,7 +50,7 @@ def has_content(backup: Path) -> bool:
 
 
 def is_encrypted(backup: Path) -> bool:
-    """Returns whether a backup has a passphrase. Those of release 1.2.0 have none."""
+    """Returns whether a backup has a passphrase. Backups of release 1.2.0 have none."""
     return paths.exists(backup / PRIVATE / _KEY)
 
 

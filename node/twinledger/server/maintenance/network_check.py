@@ -1,4 +1,4 @@
-"""Tests a stopped node's ports, and the ways between it and its peers.
+"""Tests a stopped node's ports, and its connections to and from its peers.
 
 Running peers keep dialling every node on the ledger. So the check listens on the peer port, and
 waits for a connection that asks for this node by name. It answers none, and so promises nothing.

@@ -1,4 +1,4 @@
-"""Creates a node's folder, and learns from that folder where the node is and how it is."""
+"""Creates a node's folder, and finds a node's endpoints, status and last exit from its folder."""
 
 import json
 import os

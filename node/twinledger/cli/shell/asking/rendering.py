@@ -1,4 +1,4 @@
-"""The parts of an approval in words, for `--ask` and for `twinledger approval`."""
+"""Renders the parts of an approval as text, for `--ask` and for `twinledger approval`."""
 
 import json
 from collections import Counter
