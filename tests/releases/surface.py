@@ -242,6 +242,7 @@ def _settings() -> Entries:
         for name, table in {"": schema, **schema.get("$defs", {})}.items():
             required = [f"!{key}" for key in table.get("required", ())]
             yield f"settings {file} {name}".strip(), [*table.get("properties", ()), *required]
+    yield "environment", [kafka.PREFIX, mqtt.PREFIX, opcua.PREFIX]
     package = Path(twinledger.client.__file__).parents[1]
     for source in package.rglob("*.py"):
         yield "environment", re.findall(r'"(TWINLEDGER_[A-Z_]+)"', source.read_text("utf-8"))
