@@ -47,7 +47,7 @@ def locality(point: Point) -> str:
     around = [town for cell in cells for town in _towns_by_cell().get(cell, ())]
     if not around:
         return ""
-    town = min(around, key=lambda each: math.hypot(*_offset_km(each.point, point)))
+    town = min(around, key=lambda candidate: math.hypot(*_offset_km(candidate.point, point)))
     east, north = _offset_km(town.point, point)
     distance_km = math.hypot(east, north)
     if distance_km > _REACH_KM:
@@ -85,7 +85,9 @@ def outlines_in(corners: tuple[Point, Point], tolerance: float) -> str:
 
     Points closer than `tolerance` degrees to the previous one are left out.
     """
-    west, south, east, north = (round(100 * each) for corner in corners for each in corner)
+    west, south, east, north = (
+        round(100 * coordinate) for corner in corners for coordinate in corner
+    )
     rings = [
         [*_thinned(ring, (west - turn, south, east - turn, north), 100 * tolerance, turn)]
         for ring, (left, bottom, right, top) in _outlines()

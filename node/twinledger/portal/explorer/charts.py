@@ -187,7 +187,7 @@ class TimeChart:
             level: A number to draw as a dashed horizontal line.
         """
         data = _data(points)
-        ends = [each // 1000 if _in_calendar(each) else None for each in span_us or ()]
+        ends = [time_us // 1000 if _in_calendar(time_us) else None for time_us in span_us or ()]
         marks: list[object] = [
             {"xAxis": mark_us // 1000} for mark_us in marks_us if _in_calendar(mark_us)
         ]
@@ -200,8 +200,8 @@ class TimeChart:
 
     def clear_drawing(self) -> None:
         """Forgets what it has drawn, here and in the browser."""
-        for each in self._chart.options["series"]:
-            each["data"] = []
+        for series in self._chart.options["series"]:
+            series["data"] = []
 
     def draw(
         self,
@@ -283,7 +283,7 @@ class TimeChart:
         if old:
             options["series"].append(_crosses(drawing.replaced, old, scale, span_us))
         options["series"] += [_limit(limit, scale, span_us) for limit in drawing.limits]
-        pins = [scale.pinned(each) for each in (*limits, *old, *scale)]
+        pins = [scale.pinned(number) for number in (*limits, *old, *scale)]
         for end, edge, last in (("Min", min(pins), scale.low), ("Max", max(pins), scale.high)):
             options["yAxis"][end.lower()] = None if edge == last else edge
             options["yAxis"]["axisLabel"][f"show{end}Label"] = None if edge == last else False
@@ -316,8 +316,8 @@ class TimeChart:
         """Adds a dashed line of predicted values, and a legend with the names of both lines."""
         options = self._chart.options
         data = [[us / 1000, _bounded(low), tip] for us, low, _, tip in points if _in_calendar(us)]
-        for each in options["series"]:
-            each["name"] = own_name
+        for series in options["series"]:
+            series["name"] = own_name
         options["series"].append(
             {
                 "type": "line",
@@ -397,7 +397,7 @@ def _limit(steps: Sequence[LimitStep], scale: Scale, span_us: tuple[int, int]) -
         if times_us[0] <= times_us[1]:
             drawn = None if number is None else scale.pinned(_bounded(number))
             text = label + _OFF_SCALE * (drawn != number)
-            data += [{"value": [each / 1000, drawn, "", text]} for each in times_us]
+            data += [{"value": [end_time_us / 1000, drawn, "", text]} for end_time_us in times_us]
             end = end if number is None else data[-1]
     end["label"] = {"show": True}
     return {

@@ -73,7 +73,9 @@ def of_twins(view: View, twin_ids: Sequence[str]) -> dict[str, Described]:
         model = vocabulary.of_model(view, condition.model)
         alarms = [alarm.current for alarm in condition.alarms]
         triggers = {
-            x.rule: trigger(view, x, model) for x in (*alarms, condition.closed) if x and x.rule
+            raised.rule: trigger(view, raised, model)
+            for raised in (*alarms, condition.closed)
+            if raised and raised.rule
         }
         result[twin_id] = Described(condition, model, triggers)
     return result
@@ -87,7 +89,7 @@ def trigger(view: View, alarm: RaisedAlarm, model: Vocabulary) -> Trigger:
     is_one_value = len(rule.paths) == 1 or sum(map(is_sampled, rule.paths)) == 1
     if alarm.episode and alarm.episode.unit != model.unit(rule.peak_path):
         return Trigger("", is_one_value, rule.duration_us)  # its limit has an earlier model's unit
-    parts = [f"no {model.name(each)}" for each in rule.silent]
+    parts = [f"no {model.name(key)}" for key in rule.silent]
     if not parts or rule.node.name != "literal":
         parts.append(_clause(rule.node, model, "&&" if parts else ""))
     return Trigger(" and ".join(parts) if all(parts) else "", is_one_value, rule.duration_us)
@@ -115,7 +117,9 @@ def _band(node: Node, model: Vocabulary) -> str:
     if node.name != "||" or sorted(argument.name for argument in node.arguments) != ["<", ">"]:
         return ""
     (value, low), (other, high) = sides["<"], sides[">"]
-    are_numbers = all(it.name == "literal" and words.is_number(it.content) for it in (low, high))
+    are_numbers = all(
+        limit.name == "literal" and words.is_number(limit.content) for limit in (low, high)
+    )
     if not (are_numbers and _is_own(value) and _is_own(other) and value.content == other.content):
         return ""
     limits = words.exact(low.content), model.exact(value.content, high.content)
@@ -126,10 +130,13 @@ def _is_own(node: Node) -> bool:
     return node.name == "read" and node.content.startswith(("reported/", "desired/", "telemetry/"))
 
 
-def headline(it: Described) -> str:
+def headline(twin: Described) -> str:
     """Returns a few words, such as `Quality: quarantined`, `Alarm: leak` or `Not watched`."""
-    condition = it.condition
-    parts = [f"{it.model.name(x.key)}: {it.model.value(x.key, x.value)}" for x in condition.marks]
+    condition = twin.condition
+    parts = [
+        f"{twin.model.name(value.key)}: {twin.model.value(value.key, value.value)}"
+        for value in condition.marks
+    ]
     parts += [_REPORTS[condition.report.kind]] if condition.report else []
     if names := [words.relationship(alarm.newest.name) for alarm in condition.alarms]:
         parts.append(f"Alarm: {', '.join(names)}{' and more' * condition.has_more}")
@@ -172,25 +179,25 @@ def status(alarm: RaisedAlarm, without: str = "") -> str:
     return text and f" ({text})"
 
 
-def _alarm_cause(it: Described, group: AlarmGroup) -> str:
+def _alarm_cause(twin: Described, group: AlarmGroup) -> str:
     alarm = group.current
-    text = cause(alarm, it.triggers.get(alarm.rule or "", Trigger()))
-    present = it.condition.leg and it.condition.leg.member
+    text = cause(alarm, twin.triggers.get(alarm.rule or "", Trigger()))
+    present = twin.condition.leg and twin.condition.leg.member
     if any(custodian.member != present for custodian in alarm.custodians):
         text += f" {capital(alarm_sentences.custody(alarm))}"
     return text if group.count == 1 else f"{text} {group.count:,} such alarms are open."
 
 
-def causes(it: Described, *, of_alarms: bool = True) -> Iterator[str]:
+def causes(twin: Described, *, of_alarms: bool = True) -> Iterator[str]:
     """Yields a sentence for each thing that needs attention, and one for a stale series."""
-    condition = it.condition
-    yield from (_alarm_cause(it, alarm) for alarm in condition.alarms if of_alarms)
+    condition = twin.condition
+    yield from (_alarm_cause(twin, alarm) for alarm in condition.alarms if of_alarms)
     raising = {alarm.current.rule for alarm in condition.alarms}
     if closed := condition.closed:
-        yield f"{cause(closed, it.triggers[closed.rule or ''])} That alarm was closed."
-    for mark in (each for each in condition.marks if each.rule not in raising):
+        yield f"{cause(closed, twin.triggers[closed.rule or ''])} That alarm was closed."
+    for mark in (other_mark for other_mark in condition.marks if other_mark.rule not in raising):
         when = words.moment(mark.time_us)
-        name = it.model.name(mark.key)
+        name = twin.model.name(mark.key)
         yield f"A rule set {name} on {when}. It stays so until somebody changes it."
     if report := condition.report:
         reason = f": “{report.reason}”." if report.reason else "."
@@ -198,21 +205,21 @@ def causes(it: Described, *, of_alarms: bool = True) -> Iterator[str]:
     if silence := condition.silence:
         since = "yet" if silence.since_us is None else f"since {words.moment(silence.since_us)}"
         source = "" if silence.twin_id == condition.twin_id else f" from {silence.twin_id}"
-        yield f"No reading of {it.model.name(silence.key)}{source} {since}."
+        yield f"No reading of {twin.model.name(silence.key)}{source} {since}."
 
 
-def holder(it: Described) -> str:
+def holder(twin: Described) -> str:
     """Returns who has the thing and since when, and its owner if that is another."""
-    leg, owner = it.condition.leg, it.condition.owner
+    leg, owner = twin.condition.leg, twin.condition.owner
     since = f", since {words.moment(leg.from_us)}" if leg and leg.from_us is not None else ""
     if leg is None or leg.member == owner:
         return f"Now with its owner {owner}{since}."
     return f"Now with {leg.member}{since}. Owner: {owner}."
 
 
-def next_step(it: Described) -> str:
+def next_step(twin: Described) -> str:
     """Returns what somebody should do about a troubled twin; nothing for any other."""
-    condition = it.condition
+    condition = twin.condition
     member = condition.leg.member if condition.leg else condition.owner
     alarms = [alarm.current for alarm in condition.alarms]
     if any(alarm and alarm.holds for alarm in (*alarms, condition.closed)):
@@ -220,42 +227,42 @@ def next_step(it: Described) -> str:
     if condition.report:
         return f"ask {member} where it is."
     steps = ["close the alarm"] * bool(alarms)
-    steps += [f"change {it.model.name(each.key)}" for each in condition.marks[:1]]
+    steps += [f"change {twin.model.name(first_mark.key)}" for first_mark in condition.marks[:1]]
     return f"inspect it; if it is in order, {' and '.join(steps)}." if steps else ""
 
 
-def _state(it: Described) -> str:
-    return "trouble" if it.condition.is_troubled else it.condition.calm.name.lower()
+def _state(twin: Described) -> str:
+    return "trouble" if twin.condition.is_troubled else twin.condition.calm.name.lower()
 
 
-def mark(it: Described) -> Tag:
+def mark(twin: Described) -> Tag:
     """Adds the headline with an icon, which differs for each state. Its tooltip says more."""
-    title = " ".join(causes(it)) or _CALM[it.condition.calm][1]
-    return Tag("span", "state", headline(it), data_state=_state(it), title=title)
+    title = " ".join(causes(twin)) or _CALM[twin.condition.calm][1]
+    return Tag("span", "state", headline(twin), data_state=_state(twin), title=title)
 
 
-def entry(it: Described) -> None:
+def entry(twin: Described) -> None:
     """Adds a troubled twin to a list."""
-    twin_id = it.condition.twin_id
+    twin_id = twin.condition.twin_id
     with elements.line(classes="entry troubled"):
         with elements.line(classes="grows"):
             with elements.line(classes="beside"):
-                elements.twin_link(twin_id, retired=it.condition.calm is Calm.RETIRED)
-                elements.text(it.model.kind if it.model.model else "", "quiet")
-                mark(it)
-            for each in causes(it):
-                elements.line(each)
-            elements.note(f"{holder(it)} Next: {next_step(it)}")
+                elements.twin_link(twin_id, retired=twin.condition.calm is Calm.RETIRED)
+                elements.text(twin.model.kind if twin.model.model else "", "quiet")
+                mark(twin)
+            for sentence in causes(twin):
+                elements.line(sentence)
+            elements.note(f"{holder(twin)} Next: {next_step(twin)}")
         address = elements.address(f"/twins/{twin_id}")
         label = "Open"
         elements.link(label, address, "button", aria_label=f"{label}: {twin_id}")
 
 
-def banner(it: Described) -> None:
+def banner(twin: Described) -> None:
     """Adds the top of a twin's page. The caller adds its open alarms."""
-    calm = it.condition.calm
-    Tag("h2", "state", headline(it), data_state=_state(it))
-    advice = [_CALM[calm][1]] * (not it.condition.is_troubled or calm is Calm.HIDDEN)
-    elements.line(" ".join([*causes(it, of_alarms=False), *advice, holder(it)]))
-    if step := next_step(it):
+    calm = twin.condition.calm
+    Tag("h2", "state", headline(twin), data_state=_state(twin))
+    advice = [_CALM[calm][1]] * (not twin.condition.is_troubled or calm is Calm.HIDDEN)
+    elements.line(" ".join([*causes(twin, of_alarms=False), *advice, holder(twin)]))
+    if step := next_step(twin):
         elements.line(f"Next: {step}", "name")

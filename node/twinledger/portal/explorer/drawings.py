@@ -52,9 +52,13 @@ def of_plot(plot: Plot, model: Vocabulary) -> Drawing:
     irregular = extents([reading for reading in plot.marked if reading.irregular])
     stepped = bool(names) or not is_series(chart.key)
     replaced = [
-        OldValue(each.change.time_us, each.old, *_old_words(chart, each, each.old, model))
-        for each in plot.replaced
-        if each.old is not None and (not names or each.old in names)
+        OldValue(
+            replacement.change.time_us,
+            replacement.old,
+            *_old_words(chart, replacement, replacement.old, model),
+        )
+        for replacement in plot.replaced
+        if replacement.old is not None and (not names or replacement.old in names)
     ]
     return Drawing(runs, not plot.points, extents(late), irregular, names, stepped, replaced)
 
@@ -104,7 +108,9 @@ def episodes_caption(page: Page[Spell]) -> str:
     spells = [spell for spell in page.items if not spell.not_checked]
     reasons = sorted({spell.not_checked for spell in page.items} - {""})
     if not spells and (reasons or page.warnings or page.next):
-        return "not all of this time was checked" + "".join(f", since {it}" for it in reasons[:1])
+        return "not all of this time was checked" + "".join(
+            f", since {first_reason}" for first_reason in reasons[:1]
+        )
     if not spells:
         return "no episode"
     text = "the last " * bool(page.next) + plural(len(spells), "episode")
@@ -120,16 +126,16 @@ def episodes_caption(page: Page[Spell]) -> str:
 def corrections_caption(plot: Plot, model: Vocabulary) -> str:
     """Returns `12 corrections by admin (polar), of readings of 8.3 °C to 14.2 °C`."""
     chart = plot.chart
-    changes = [each.change for each in plot.replaced]
+    changes = [replacement.change for replacement in plot.replaced]
     text = plural(chart.corrections, "correction")
     if len(changes) < chart.corrections:
         text += f", the last {len(changes):,}"
     if authors := sorted({author for change in changes for author in change.origin.authors}):
         text += f" by {words.authors(authors)}"
-    old = sorted({each.old for each in plot.replaced if each.old is not None})
+    old = sorted({replacement.old for replacement in plot.replaced if replacement.old is not None})
     if not old or _has_codes(chart, model):
         return text
-    ends = " to ".join(_value(chart, each, model) for each in sorted({old[0], old[-1]}))
+    ends = " to ".join(_value(chart, extreme, model) for extreme in sorted({old[0], old[-1]}))
     return f"{text}, of {'readings' if changes[1:] else 'a reading'} of {ends}"
 
 
@@ -162,7 +168,7 @@ def longest_gap(plot: Plot) -> tuple[int, int] | None:
     pauses = [*pairwise(point.time_us for point in plot.points)] or [
         (earlier.to_us, later.from_us) for earlier, later in pairwise(buckets)
     ]
-    from_us, to_us = max(pauses, key=lambda each: each[1] - each[0], default=(0, 0))
+    from_us, to_us = max(pauses, key=lambda pause: pause[1] - pause[0], default=(0, 0))
     return (from_us, to_us) if least_us and to_us - from_us > least_us else None
 
 
@@ -221,6 +227,8 @@ def _value(chart: Chart, number: float, model: Vocabulary) -> str:
 
 
 def _of_bucket(chart: Chart, bucket: Bucket, model: Vocabulary) -> Extent:
-    ends = " to ".join(_value(chart, each, model) for each in sorted({bucket.min, bucket.max}))
+    ends = " to ".join(
+        _value(chart, extreme, model) for extreme in sorted({bucket.min, bucket.max})
+    )
     tip = f"{ends} in {plural(bucket.count, 'reading')} from {words.reading_time(bucket.from_us)}"
     return Extent(bucket.from_us, bucket.min, bucket.max, tip)

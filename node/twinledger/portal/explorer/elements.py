@@ -67,7 +67,7 @@ class Tag(Element):
 def address(path: str, parameters: Mapping[str, object] | Sequence[tuple[str, str]] = ()) -> str:
     """Returns an address on this server, without the parameters that are None or empty."""
     pairs = parameters.items() if isinstance(parameters, Mapping) else parameters
-    given = [(name, each) for name, each in pairs if each not in (None, "")]
+    given = [(name, value) for name, value in pairs if value not in (None, "")]
     return quote(path, safe="/:") + (f"?{urlencode(given, safe=':/')}" if given else "")
 
 
@@ -188,8 +188,8 @@ def card(title: str = "", aside: str = "", classes: str = "") -> Iterator[Tag]:
 def bullets(texts: Iterable[str], classes: str = "") -> None:
     """Adds a list."""
     with Tag("ul", classes):
-        for each in texts:
-            Tag("li", text=each)
+        for item_text in texts:
+            Tag("li", text=item_text)
 
 
 def details(summary: str, classes: str = "", **attributes: Any) -> Tag:
@@ -279,8 +279,8 @@ def alarm(headline: str, advice: str = "", tone: Tone = "attention") -> None:
 
 def warnings(texts: Iterable[str]) -> None:
     """Adds the reasons why an answer may not be what was meant, if it has any."""
-    for each in texts:
-        Tag("div", "alarm warning", each, role="status")
+    for warning in texts:
+        Tag("div", "alarm warning", warning, role="status")
 
 
 def problem(error: LedgerError) -> None:

@@ -110,8 +110,8 @@ def _tabs(path: str) -> None:
     for entry in NAVIGATION:
         if path in entry.sections and len(entry.sections) > 1:
             with Tag("nav", "tabs", aria_label=entry.title):
-                for each, title in entry.sections.items():
-                    elements.link(title, each, aria_current="page" if each == path else None)
+                for address, title in entry.sections.items():
+                    elements.link(title, address, aria_current="page" if address == path else None)
 
 
 @contextmanager
@@ -192,7 +192,7 @@ def _principal(visit: Visit, login: str | None) -> None:
     if choices := choices_of(visit.request):
         with Tag("form", "switch", action="/switch", method="post"):
             Tag("input", type="hidden", name="next", value=visit.address())
-            options = {each: each for each in (*choices, visit.identity)}
+            options = {identity: identity for identity in (*choices, visit.identity)}
             label = "Signing as" if signs else "Looking as"
             elements.choice(label, "identity", options, visit.identity)
         return

@@ -27,7 +27,7 @@ def pieces(line: str) -> list[tuple[str, str]]:
         if token.lastgroup:
             parts += [(line[end : token.start()], ""), (token[0], token.lastgroup)]
             end = token.end()
-    return [each for each in (*parts, (line[end:], "")) if each[0]]
+    return [piece for piece in (*parts, (line[end:], "")) if piece[0]]
 
 
 def block(text: str) -> None:

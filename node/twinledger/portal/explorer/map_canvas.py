@@ -23,7 +23,7 @@ from twinledger.portal.explorer.vocabulary import PLAIN, Vocabulary
 
 _RAMP: Final = ((143, 216, 232), (66, 153, 214), (48, 84, 190), (16, 24, 88))
 """From light to dark, so that it needs no colour vision. Only blues, since red means trouble."""
-GRADIENT: Final = f"linear-gradient(to right, {', '.join(f'rgb{each}' for each in _RAMP)})"
+GRADIENT: Final = f"linear-gradient(to right, {', '.join(f'rgb{channels}' for channels in _RAMP)})"
 _RARE: Final = 0.1
 """Twins of a model that has at most this share of the dots or lines stand out."""
 _SURROUNDINGS: Final = 3.0
@@ -56,7 +56,7 @@ def read(
     def numbers(scale: Scale, twin_ids: list[str]) -> dict[str, float]:
         return maps.numbers(view, scale.quantity.key, twin_ids, time_us, scale.quantity.unit)
 
-    keys = {each.quantity.key for each in (colour, width) if each}
+    keys = {chosen_scale.quantity.key for chosen_scale in (colour, width) if chosen_scale}
     return Reading(
         numbers(colour, plan.twin_ids) if colour else {},
         numbers(width, list(plan.lines)) if width else {},
@@ -242,7 +242,10 @@ class MapCanvas(Element, component="map_canvas.js"):
         return round(x / self._length, 7), round(y / self._length, 7)
 
     def _projected(self, positions: Mapping[str, Point]) -> list[Point | None]:
-        return [self._project(positions[it]) if it in positions else None for it in self._plan.dots]
+        return [
+            self._project(positions[twin_id]) if twin_id in positions else None
+            for twin_id in self._plan.dots
+        ]
 
     async def _choose(self, event: GenericEventArguments) -> None:
         if self._on_choice and isinstance(event.args, int) and 0 <= event.args < len(self._ids):

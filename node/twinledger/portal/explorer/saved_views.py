@@ -30,9 +30,9 @@ def parse(stored: object) -> Views:
         with suppress(ValueError, RecursionError):
             views = json.loads(stored)
     return {
-        name[:_NAME_MAX]: {key: it[key] for key in PARAMETERS if isinstance(it.get(key), str)}
-        for name, it in [*(views.items() if isinstance(views, dict) else ())][:_VIEWS_MAX]
-        if isinstance(it, dict)
+        name[:_NAME_MAX]: {key: view[key] for key in PARAMETERS if isinstance(view.get(key), str)}
+        for name, view in [*(views.items() if isinstance(views, dict) else ())][:_VIEWS_MAX]
+        if isinstance(view, dict)
     }
 
 
@@ -80,7 +80,7 @@ class SavedViews:
             self._visit.go_to(elements.address("/twins", parameters | {"view": name}))
 
     async def _store(self, name: str, parameters: dict[str, str] | None) -> bool:
-        views = {key: it for key, it in (await self._read()).items() if key != name}
+        views = {key: view for key, view in (await self._read()).items() if key != name}
         views |= {name: parameters} if parameters else {}
         text = json.dumps(views)
         if len(views) > _VIEWS_MAX or len(text) > _STORED_MAX:

@@ -140,8 +140,10 @@ def _summary(key: str, samples: list[tuple[int, CanonicalValue]]) -> Readings:
 def _follows(view: View, update: TwinUpdate, readings: tuple[Readings, ...]) -> str:
     if not readings:
         return "an update with a later date" if history.follows_later_date(view, update) else ""
-    for each in readings[:_SERIES_EXAMINED]:
-        out_of_order, repeated = history.sample_marks(view, update, each.key, each.earliest_us)
+    for series_readings in readings[:_SERIES_EXAMINED]:
+        out_of_order, repeated = history.sample_marks(
+            view, update, series_readings.key, series_readings.earliest_us
+        )
         if out_of_order or repeated:
             return f"a reading {'for the same time' if repeated else 'with a later date'}"
     return ""

@@ -122,7 +122,7 @@ class Visit:
 
     def remember(self, **changes: str | None) -> None:
         """Changes parameters in the browser's address bar, so that the page can be passed on."""
-        self.parameters |= {name: each or "" for name, each in changes.items()}
+        self.parameters |= {name: value or "" for name, value in changes.items()}
         if twin_id := changes.get("twin"):
             self.log("read", twins=access_log.listed_twins([twin_id]))
         with self._client:
@@ -181,7 +181,9 @@ class Visit:
             return
         with suppress(LedgerError):  # the next block brings another look
             now = await self.ask(_readable_bindings, before)
-            if all(each <= now.get(series, set()) for series, each in before.items()):
+            if all(
+                rights_before <= now.get(series, set()) for series, rights_before in before.items()
+            ):
                 self._private |= now
                 return
             self.overlay.clear()
@@ -238,7 +240,7 @@ def _readable_bindings(
     private = (bound for key, ids in twin_ids.items() for bound in bindings.among(view, key, ids))
     return {
         (bound.twin_id, bound.key): {
-            (it, expired(bound.bindings[it].collection)) for it in bound.readable
+            (number, expired(bound.bindings[number].collection)) for number in bound.readable
         }
         for bound in private
     }

@@ -88,7 +88,10 @@ class Vocabulary:
     def fields(self, key: str) -> dict[str, str]:
         """Returns the display names of an object's fields by their names; each may be empty."""
         fields = schema_at(self.parts, _path(key)).object.fields
-        return {each.name: plain_label(each.labels.display_name) for each in fields}
+        return {
+            object_field.name: plain_label(object_field.labels.display_name)
+            for object_field in fields
+        }
 
     def choices(self, key: str) -> list[str]:
         """Returns the first values of an enum as `exact` does; none for any other type."""

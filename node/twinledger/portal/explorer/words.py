@@ -127,10 +127,13 @@ def relationship(name: str) -> str:
 
 def properties(of_link: Mapping[str, CanonicalValue]) -> str:
     """Returns `slot: 3, torque: 12.5`; of many properties the first few."""
-    named = [f"{name}: {exact(each)}" for name, each in sorted(of_link.items())[:_PROPERTIES_MAX]]
+    named = [
+        f"{name}: {exact(property_value)}"
+        for name, property_value in sorted(of_link.items())[:_PROPERTIES_MAX]
+    ]
     if len(of_link) > _PROPERTIES_MAX:
         named.append(f"and {len(of_link) - _PROPERTIES_MAX:,} more")
-    return ", ".join(shortened(each, _PROPERTY_CHARACTERS_MAX) for each in named)
+    return ", ".join(shortened(text, _PROPERTY_CHARACTERS_MAX) for text in named)
 
 
 def model(model_id: str) -> str:
@@ -210,7 +213,7 @@ def reading_time(time_us: int) -> str:
 
 def period(from_us: int, to_us: int) -> str:
     """Returns `2 Jun (UTC)` or `2 Jun to 8 Jun (UTC)` for whole days, and else both moments."""
-    if any(each % MINUTE_US or clock(each) != "00:00" for each in (from_us, to_us)):
+    if any(time_us % MINUTE_US or clock(time_us) != "00:00" for time_us in (from_us, to_us)):
         seconds = to_us - from_us < 10 * MINUTE_US
         return f"{moment(from_us, seconds=seconds)} to {moment(to_us, from_us, seconds=seconds)}"
     days = dict.fromkeys((day(from_us), day(to_us - 1, from_us)))

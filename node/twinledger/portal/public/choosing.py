@@ -115,10 +115,10 @@ def choose(
             raise LedgerError(Code.BAD_REQUEST, detail)
     parts = dict.fromkeys(
         PartRelationship(
-            name=_relationship(view, model, each, incoming=is_incoming), incoming=is_incoming
+            name=_relationship(view, model, name, incoming=is_incoming), incoming=is_incoming
         )
         for is_incoming, typed in ((False, outgoing), (True, incoming))
-        for each in typed
+        for name in typed
     )
     return Publication(model=model, values=tuple(keys), parts=tuple(parts))
 
@@ -135,7 +135,7 @@ def model_named(view: View, name: str) -> str:
     if meant:
         detail = f"{excerpt(name)} stands for {some_names(meant)}; name one by its id, in quotes"
         raise LedgerError(Code.BAD_REQUEST, detail)
-    known = {each for model in in_use | registered if model for each in (model, short_name(model))}
+    known = {name for model in in_use | registered if model for name in (model, short_name(model))}
     detail = f"{excerpt(name)} is no registered model, nor that of a twin of {view.reader.member}"
     raise LedgerError(Code.BAD_REQUEST, detail + suggestion(name, known, in_use - {""}))
 
@@ -143,7 +143,7 @@ def model_named(view: View, name: str) -> str:
 def reach(view: View, settings: PublicSettings, publication: Publication) -> Reach:
     """Returns what a publication makes public under these settings."""
     model = publication.model
-    published = {each.model for each in settings.publications}
+    published = {published.model for published in settings.publications}
 
     def count(table: Table, *conditions: ColumnElement[bool]) -> int:
         twins = func.count(table.c.twin_id.distinct())
@@ -233,7 +233,9 @@ def _value_key(view: View, model: str, typed: str, existing: Collection[str]) ->
         raise LedgerError(Code.BAD_REQUEST, f"{excerpt(typed)}: a page has no desired values")
     prefix = next(filter(typed.startswith, VALUE_PREFIXES), "")
     path = escape_path(typed.removeprefix(prefix))
-    keys = [f"{each}{path}" for each in ([prefix] if prefix else VALUE_PREFIXES)]
+    keys = [
+        f"{candidate_prefix}{path}" for candidate_prefix in ([prefix] if prefix else VALUE_PREFIXES)
+    ]
     if prefix != _SERIES:
         _refuse_private(view, model, path)
     present = [key for key in keys if key in existing]
@@ -250,7 +252,7 @@ def _value_key(view: View, model: str, typed: str, existing: Collection[str]) ->
         detail = f"{excerpt(typed)} is a property and a series; write {' or '.join(present)}"
         raise LedgerError(Code.BAD_REQUEST, detail)
     if not (present or prefix):
-        known = {path_name(each.partition("/")[2]) for each in existing}
+        known = {path_name(existing_key.partition("/")[2]) for existing_key in existing}
         detail = f"none of these twins has {excerpt(typed)}{suggestion(typed, known)}"
         later = f"For one that they get later, write {' or '.join(keys)}"
         raise LedgerError(Code.BAD_REQUEST, f"{detail}. {later}")
@@ -273,9 +275,20 @@ def _refuse_private(view: View, model: str, path: str) -> None:
 
 def _refuse_other_form(path: str, key: str, existing: Iterable[str]) -> None:
     """An object is stored whole or by fields, and a proof can disclose it only as it is stored."""
-    if fields := [it.partition("/")[2] for it in existing if it.startswith(f"{key}/")]:
+    if fields := [
+        existing_key.partition("/")[2]
+        for existing_key in existing
+        if existing_key.startswith(f"{key}/")
+    ]:
         raise LedgerError(Code.BAD_REQUEST, f"name the fields of {path}: {some_names(fields)}")
-    if whole := next((it.partition("/")[2] for it in existing if key.startswith(f"{it}/")), None):
+    if whole := next(
+        (
+            existing_key.partition("/")[2]
+            for existing_key in existing
+            if key.startswith(f"{existing_key}/")
+        ),
+        None,
+    ):
         detail = f"{whole} is stored as one value, so {path} cannot be published without the rest"
         raise LedgerError(Code.BAD_REQUEST, detail)
 
@@ -320,7 +333,7 @@ def _existing_keys(view: View, model: str) -> set[str]:
     sampled = _distinct(view, _of_own_twins(view, model, series.twin_id, series.name))
     own = _of_own_twins(view, model, _TWINS.twin_id, _TWINS.twin_id).limit(_NAMES_MAX)
     sampled.update(key.removeprefix(_SERIES) for _, key in keys_by_twin(view, own))
-    return {_REPORTED + each for each in reported} | {_SERIES + each for each in sampled}
+    return {_REPORTED + path for path in reported} | {_SERIES + path for path in sampled}
 
 
 def _own_models(view: View) -> set[str]:

@@ -158,7 +158,10 @@ class PublicContent:
         for part in self.parts:
             source = part.twin if part.relationship.incoming else self.twin
             leaves[source.record].add(part.leaf)
-        return {record: frozenset(filter(None, each)) for record, each in leaves.items()}
+        return {
+            record: frozenset(filter(None, record_leaves))
+            for record, record_leaves in leaves.items()
+        }
 
 
 @dataclass(frozen=True, slots=True)
@@ -206,7 +209,7 @@ def has_page(view: View, settings: PublicSettings, twin: TwinRecord) -> bool:
         return False
     published = [publication.model for publication in settings.publications]
     if view.history_from:  # its former owners and models may be unknown, but its code was right
-        families = {each.partition(";")[0] for each in published}
+        families = {model_id.partition(";")[0] for model_id in published}
         return twin.model.partition(";")[0] in families or not settings.has_old_labels
     return _has_had(view, twin, "owner", [settings.company]) and _has_had(
         view, twin, "model", published
@@ -319,7 +322,9 @@ class _Reader:
             twins.twin_id == far, twins.owner == self._owner, twins.model.in_(models)
         )
         query = select(far).where(near == twin_id, links.name == relationship.name)
-        return [each for (each,) in self._view.rows(query.where(candidate.exists()).order_by(far))]
+        return [
+            twin_id for (twin_id,) in self._view.rows(query.where(candidate.exists()).order_by(far))
+        ]
 
     def _relationship_leaf(self, name: str, source: TwinId, target: TwinId) -> TwinLeaf | None:
         key = f"relationship/{name}/{target}".encode()

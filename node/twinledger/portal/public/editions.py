@@ -74,7 +74,10 @@ class Ticket:
     def is_within(self, other: "Ticket") -> bool:
         """Returns whether another proof has all twins and keys of this one."""
         allowed = other.keys()
-        return all(it in allowed and {*keys} <= {*allowed[it]} for it, keys in self.keys().items())
+        return all(
+            twin_id in allowed and {*keys} <= {*allowed[twin_id]}
+            for twin_id, keys in self.keys().items()
+        )
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -123,16 +123,18 @@ class _Site:
         if settings is None:
             return _refuse(request, _NOT_FOUND)
         # A proxy may have taken the prefix off. The prefix may itself be /p.
-        for each in (path.removeprefix(settings.prefix), path):
-            if each == page.SCRIPT_PATH:
+        for candidate in (path.removeprefix(settings.prefix), path):
+            if candidate == page.SCRIPT_PATH:
                 return _script().cacheable_response(request.headers, _ALWAYS)
-            if each == verifier_page.PATH:
+            if candidate == verifier_page.PATH:
                 return _verifier(request)
-            if each == "/livez":
+            if candidate == "/livez":
                 return Response("ok\n", headers=_ALWAYS, media_type="text/plain")
-            twin, _, last = each.removeprefix(addresses.PREFIX).partition("/")
+            twin, _, last = candidate.removeprefix(addresses.PREFIX).partition("/")
             code, dot, suffix = last.partition(".")
-            twin_id = settings.twin_at(twin, code) if each.startswith(addresses.PREFIX) else None
+            twin_id = (
+                settings.twin_at(twin, code) if candidate.startswith(addresses.PREFIX) else None
+            )
             is_form = dot + suffix in ("", document.JSON_SUFFIX, document.PROOF_SUFFIX)
             if twin_id and is_form and (edition := await self._editions.current(twin_id, visitor)):
                 return await self._product(request, edition, settings, visitor)

@@ -111,7 +111,7 @@ class Publication(Section):
     )
     parts: tuple[PartRelationship, ...] = Field(default=(), max_length=PARTS_MAX)
     conditions: tuple[Condition, ...] = Field(
-        default=(), max_length=VALUES_MAX, exclude_if=lambda each: not each
+        default=(), max_length=VALUES_MAX, exclude_if=lambda conditions: not conditions
     )
 
     def normal_values(self, key: str) -> list[str]:
@@ -151,8 +151,10 @@ class Selection(Section):
 
     def publishing(self, publication: Publication) -> Self:
         """Returns a copy with a publication, in place of any earlier one of its model."""
-        others = [each for each in self.publications if each.model != publication.model]
-        return self.changed(publications=sorted([*others, publication], key=lambda it: it.model))
+        others = [other for other in self.publications if other.model != publication.model]
+        return self.changed(
+            publications=sorted([*others, publication], key=lambda entry: entry.model)
+        )
 
     def withdrawing(self, model: str) -> Self:
         """Returns a copy without the publication of a model."""
@@ -164,7 +166,9 @@ class Selection(Section):
 
     def publication(self, model: str) -> Publication | None:
         """Returns the publication of exactly this model."""
-        return next((each for each in self.publications if each.model == model), None)
+        return next(
+            (candidate for candidate in self.publications if candidate.model == model), None
+        )
 
     def publication_of(self, twin: TwinRecord) -> Publication | None:
         """Returns what is published of one of the company's twins; None if nothing is."""

@@ -85,9 +85,9 @@ def visible(text: str, length_max: int | None = None) -> str:
         text = text[: length_max - 1] + "…"
     return "".join(
         "\ufffd"
-        if each not in _HARMLESS and unicodedata.category(each) in _HIDDEN_CATEGORIES
-        else each
-        for each in text
+        if character not in _HARMLESS and unicodedata.category(character) in _HIDDEN_CATEGORIES
+        else character
+        for character in text
     )
 
 
@@ -194,7 +194,7 @@ class Words:
         """Returns whether a value's label is in a language of the visitor that writes 1,5."""
         labels = labels_at(self.twin.declared, key.split("/")[1:])
         language = self._chosen(labels)[0].partition("-")[0] if labels.display_name else ""
-        own = next((each for each in self.languages if each.partition("-")[0] == language), "")
+        own = next((tag for tag in self.languages if tag.partition("-")[0] == language), "")
         return _DECIMAL_COMMA.fullmatch(own) is not None
 
     def _enum_word(self, path: str, keys: Keys, value: CanonicalValue) -> str:
@@ -219,7 +219,7 @@ class Words:
                 text for text in texts if text[0].partition("-")[0] == wanted.partition("-")[0]
             ]
             if alike:
-                return next((it for it in alike if it[0] == wanted), alike[0])
+                return next((candidate for candidate in alike if candidate[0] == wanted), alike[0])
         return texts[0]
 
 

@@ -125,8 +125,11 @@ def changes_after(view: View, hook: Hook, marks: tuple[Mark, ...], *, caught_up:
     """Returns the next changes that a webhook asks for, and may read or could have read."""
     with opened_stores(view) as stores:
         # The rights on a row that is ahead of the view are not known yet.
-        ready = [it for it in stores if it.head.height <= view.newest_height]
-        pages = [(it, _page(it, marks[it.is_private])) for it in ready]
+        ready = [candidate for candidate in stores if candidate.head.height <= view.newest_height]
+        pages = [
+            (ready_store, _page(ready_store, marks[ready_store.is_private]))
+            for ready_store in ready
+        ]
     items = list[Change]()
     now = [*marks]
     complete = True

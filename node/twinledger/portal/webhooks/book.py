@@ -150,7 +150,7 @@ class Book:
             self._put(replace(early, last=max(early.last, maybe_sent), passed=delivery.position))
 
     def _put(self, early: Early) -> None:
-        others = (each for each in self.cursor.early if each.kind != early.kind)
+        others = (other for other in self.cursor.early if other.kind != early.kind)
         self.change(None, early=(*others, early))
 
     def set_aside(self, number: int | None, delivery: Delivery, reason: str, height: int) -> None:
@@ -161,7 +161,7 @@ class Book:
         span = self.span(number)
         is_notice = delivery.loss not in (None, Loss.UNWANTED)
         debt = span.debt or Debt(self._selection, delivery.start, None if is_notice else height)
-        early = tuple(each for each in span.early if each.first <= delivery.position)
+        early = tuple(early for early in span.early if early.first <= delivery.position)
         own = Span(delivery.start, delivery.position, span.split, debt=debt, early=early)
         self._has_unsaved_entry = True
         self.change(number, position=delivery.position)

@@ -138,7 +138,7 @@ class StoredCursor:
             span = replace(span, split=None)
         if number is None:
             moved = replace(self, position=span.position, split=span.split, gap=span.gap)
-            early = tuple(each for each in span.early if span.position < each.last)
+            early = tuple(early for early in span.early if span.position < early.last)
             return replace(moved, noticed_height=span.noticed_height, early=early)
         entries = (
             replace(set_aside, span=span) if set_aside.number == number else set_aside
@@ -169,7 +169,7 @@ class StoredCursor:
             entries = sorted([*self.set_aside, new], key=lambda set_aside: set_aside.number)
             made = max(self.entries_made, new.number)
             return replace(self, set_aside=tuple(entries), entries_made=made)
-        first = min(last.span, new.span, key=lambda each: each.position)
+        first = min(last.span, new.span, key=lambda part: part.position)
         span = replace(first, through=max(last.through, new.through))
         if span.debt and (last.read_height != new.read_height or last.is_mixed or new.is_mixed):
             span = replace(span, debt=replace(span.debt, has_other_heights=True))

@@ -234,7 +234,10 @@ class Courier(Runner):
         doubt = self._doubt
         entry = self.hook.entry
         own = KINDS.get(held.kind)
-        for kind in sorted(entry.events, key=lambda it: (doubt.last_leaps.get(it, 0), it is own)):
+        for kind in sorted(
+            entry.events,
+            key=lambda candidate: (doubt.last_leaps.get(candidate, 0), candidate is own),
+        ):
             hook = replace(self.hook, entry=entry.model_copy(update={"events": (kind,)}))
             events, end = await self._events_after(doubt.leapt.get(kind, held.position), hook)
             if not events and kind in doubt.last_leaps and self._is_end(end):

@@ -172,18 +172,26 @@ def batch_of(view: View, hook: Hook, span: Span, limit: int, *, caught_up: bool)
         span = replace(span, through=plain_alarms.decided_through(view, span.position))
     position = span.position
     through = span.through or Position(view.height)
-    for each in (position, through):
-        if each.block is not None:
-            chain.require_block(view, each.height, each.block, caught_up=caught_up)
+    for bound in (position, through):
+        if bound.block is not None:
+            chain.require_block(view, bound.height, bound.block, caught_up=caught_up)
     events, cursor = _events(view, _as_it_was(hook, span.debt), span, limit)
     # A notice stands at the end of its transaction, and a span may end before that.
-    notices = (_delivery(view, hook, it) for it in events if it.loss and it.position > through)
+    notices = (
+        _delivery(view, hook, candidate)
+        for candidate in events
+        if candidate.loss and candidate.position > through
+    )
     notice = next(notices, None) if position < through else None
     notice = notice and replace(notice, position=through)
-    gaps = {(it.position.height, it.position.index): it.loss for it in events if it.loss}
+    gaps = {
+        (candidate.position.height, candidate.position.index): candidate.loss
+        for candidate in events
+        if candidate.loss
+    }
     deliveries = list[Delivery]()
     size = 0
-    for event in sorted(events, key=lambda each: each.position):
+    for event in sorted(events, key=lambda candidate: candidate.position):
         if position < event.position <= through and (delivery := _delivery(view, hook, event)):
             at = (event.position.height, event.position.index)
             if at in gaps and not event.loss:
@@ -390,7 +398,7 @@ def _of_segments(view: View, hook: Hook, cursor: Cursor, end: Cursor) -> Iterato
         for height, index, raw in rows
         if may_commit_segments(raw) and Receipt.decode(raw).committed
     ]
-    for at in (each for each in committing if each <= end):
+    for at in (commit_cursor for commit_cursor in committing if commit_cursor <= end):
         for index, segment in private_samples.segments_in(view, at).items():
             data = partial(private_samples.notice, hook, at, segment)
             yield _Event(Position(at.height, at.index, index + 1), private_samples.TYPE, data, {})
@@ -440,7 +448,9 @@ def _lost_approvals(
 
 def _notices(view: View, losses: Sequence[tuple[Cursor, Loss]], span: Span) -> Iterator[_Event]:
     """A notice names no twin, type or number of events, which its identity may no longer know."""
-    for at, loss in {at: it for it in reversed(Loss) for at, own in losses if own is it}.items():
+    for at, loss in {
+        at: candidate for candidate in reversed(Loss) for at, own in losses if own is candidate
+    }.items():
         start = Position(at.height, at.index, 0, -1)
         yield _Event(
             *(Position(at.height, at.index, _NOTICE), "events.skipped"),

@@ -101,17 +101,17 @@ def of_updates(
     query = _updates_after(cursor, end.height, kinds).where(
         tuple_(*_TRANSACTION) <= sql_position(end.height, end.index)
     )
-    rows = [each for each in view.rows(query) if is_owed(each)]
+    rows = [candidate for candidate in view.rows(query) if is_owed(candidate)]
     if not rows:
         return [], end
-    changed = {each.twin_id for each in rows}
+    changed = {update_row.twin_id for update_row in rows}
     if entitled.identity == view.reader.identity:
         changed = _with_changed_rights(view, changed, rows[0].height)
-    suspects = (each for each in rows if each.twin_id in changed)
+    suspects = (update_row for update_row in rows if update_row.twin_id in changed)
     losses = list[tuple[Cursor, Loss]]()
     started_s = time.monotonic()
     for at, group in groupby(suspects, lambda row: Cursor(row.height, row.transaction_index)):
-        operations = {each.operation_index for each in group}
+        operations = {update_row.operation_index for update_row in group}
         losses += [(at, loss) for loss in _of_transaction(view, entitled, at, operations)]
         if time.monotonic() - started_s > BATCH_S_MAX:
             return losses, at
@@ -140,11 +140,11 @@ def of_approval(
         return None
     if not hook.is_for(with_parts(record.twins, record.messages())):
         return None
-    for each in sorted({height, entitled.height or height}):
-        state = _state_after(view, each)
+    for state_height in sorted({height, entitled.height or height}):
+        state = _state_after(view, state_height)
         if state is None:
             return Loss.UNCERTAIN
-        then = _rights(view, entitled, state, each)
+        then = _rights(view, entitled, state, state_height)
         earlier = find_approval(state, number)
         if then is not None and earlier is not None and then.reads_approval(earlier):
             return _certain(view, earlier.twins, height)
@@ -207,12 +207,14 @@ def _with_changed_rights(view: View, twin_ids: set[str], height: int) -> set[str
     times_us = chain.block(view, height).time_us, view.visibility.time_us
     fleet_rule, entry = schema.fleet_rules.c, schema.custody_entries.c
     if (
-        not any(height in each and view.newest_height in each for each in _covered(view))
+        not any(height in heights and view.newest_height in heights for heights in _covered(view))
         or view.row(written.where(or_(is_fleet, is_own)).limit(1))
         or view.row(select(fleet_rule.owner).where(fleet_rule.expires_at_us.between(*times_us)))
     ):
         return twin_ids
-    policies = written.where(version.key.in_([policy_key(TwinId(each)) for each in twin_ids]))
+    policies = written.where(
+        version.key.in_([policy_key(TwinId(identifier)) for identifier in twin_ids])
+    )
     changed = {key.removeprefix(POLICIES).decode() for (key,) in view.rows(policies.distinct())}
     queries = [
         select(change.twin_id)
@@ -220,8 +222,10 @@ def _with_changed_rights(view: View, twin_ids: set[str], height: int) -> set[str
         .where(change.height >= height, change.version > 1),
         select(entry.twin_id).where(entry.twin_id.in_(twin_ids), entry.height >= height),
         *(
-            select(it.twin_id).where(it.twin_id.in_(twin_ids), it.expires_at_us.between(*times_us))
-            for it in (schema.rules.c, schema.sign_offs.c)
+            select(columns.twin_id).where(
+                columns.twin_id.in_(twin_ids), columns.expires_at_us.between(*times_us)
+            )
+            for columns in (schema.rules.c, schema.sign_offs.c)
         ),
     ]
     return changed | {twin_id for query in queries for (twin_id,) in view.rows(query.distinct())}
@@ -237,8 +241,8 @@ def _of_update(view: View, entitled: Entitled, update: pb.TwinUpdate) -> Loss | 
     when_read = _state_after(view, read_height)
     if after is None or when_read is None:
         return Loss.UNCERTAIN
-    for each, state in {height: after, read_height: when_read}.items():
-        if _has_lost(view, _rights(view, entitled, state, each), update):
+    for state_height, state in {height: after, read_height: when_read}.items():
+        if _has_lost(view, _rights(view, entitled, state, state_height), update):
             return _certain(view, [update.twin_id], height)
     loss = _within_block(view, entitled, update, after)
     return loss or (Loss.UNCERTAIN if entitled.has_other_heights else None)
@@ -291,7 +295,11 @@ def _covered(view: View) -> list[range]:
 
 def _state_after(view: View, height: int) -> RowState | None:
     """Returns the state after a block, or None if the mirror lacks it."""
-    states = (RowState(view.connection, it, height) for it in _covered(view) if height in it)
+    states = (
+        RowState(view.connection, heights, height)
+        for heights in _covered(view)
+        if height in heights
+    )
     return view.once((_state_after, height), lambda: next(states, None))
 
 

@@ -119,8 +119,12 @@ class Messenger(Runner):
         if not digest.count or (self.hook.recipients and not recipients):
             self._rest_s = REST_S_MIN
             if is_whole and not digest.count:
-                joining = [each for each in informed if _has_reached(each, position, cursor.marks)]
-                book.defer(each for each in cursor.deferrals if each not in joining)
+                joining = [
+                    candidate
+                    for candidate in informed
+                    if _has_reached(candidate, position, cursor.marks)
+                ]
+                book.defer(other for other in cursor.deferrals if other not in joining)
             self._pass(digest)
             return None if is_whole else 0
         self._gathering_since_s = self._gathering_since_s if counted else now_s
@@ -158,7 +162,7 @@ class Messenger(Runner):
                 waiting = outcome.deferred
             served = tuple(recipient for recipient in recipients if recipient not in waiting)
             moved = Deferral(served, digest.position, digest.marks)
-            others = [each for each in book.cursor.deferrals if each is not deferral]
+            others = [other for other in book.cursor.deferrals if other is not deferral]
             successors = replace(deferral, recipients=waiting), moved
             book.defer([*others, *(successor for successor in successors if successor.recipients)])
             if is_news:
@@ -175,7 +179,7 @@ class Messenger(Runner):
         self._retries = self._retries + 1 if self._delay else 0
         if outcomes:
             pause_s = backoff_s(self._retries + 1, 0) if self._delay else REST_S_MIN
-            if any(each.is_delivered for each in outcomes):
+            if any(result.is_delivered for result in outcomes):
                 pause_s = max(pause_s, REST_S_MIN)
             self._retry_at_s = self._mirror.clock_s() + pause_s
             self._report_recipients()

@@ -179,7 +179,9 @@ def send(url: str, recipients: Sequence[str], subject: str, sentence: str, link:
 
 def _confine(proxy: str | None, authority: str | None, folder: Path) -> None:
     """Lets only the webhook's settings say which proxy is used, and whose certificates count."""
-    for name in [it for it in os.environ if it.lower().endswith(("_proxy", "_ca_bundle"))]:
+    for name in [
+        variable for variable in os.environ if variable.lower().endswith(("_proxy", "_ca_bundle"))
+    ]:
         del os.environ[name]
     os.environ.update({"https_proxy": proxy} if proxy else {"no_proxy": "*"}, NETRC=os.devnull)
     if authority:

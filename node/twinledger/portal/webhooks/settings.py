@@ -136,7 +136,7 @@ class Entry(Section):
             raise ValueError(f"events needs some of {', '.join(Kind)}")
         if self.private_values and _OF_ALARMS.isdisjoint(self.events):
             raise ValueError("private_values needs alarms or alarm_states in events")
-        hosts = (urlsplit(each).hostname or "" for each in (self.url, self.proxy) if each)
+        hosts = (urlsplit(address).hostname or "" for address in (self.url, self.proxy) if address)
         is_local = all(map(is_loopback_name, hosts))
         if not (self.is_encrypted or is_local or self.allow_plain_http):
             raise ValueError("others could read http; use https, or set allow_plain_http = true")

@@ -161,7 +161,7 @@ class Span:
 
     def early_of(self, kind: str) -> Early | None:
         """Returns the early events of a kind, or None."""
-        return next((each for each in self.early if each.kind == kind), None)
+        return next((early for early in self.early if early.kind == kind), None)
 
     def owes(self, position: Position) -> bool:
         """Returns whether the receiver would miss an event of one of its transactions."""

@@ -131,7 +131,9 @@ def _policy_before(view: View, transfer: Row[Any]) -> Policy:
     earlier = changes.where(_UPDATES.version < transfer.version).order_by(_UPDATES.version.desc())
     rows = view.rows(earlier.limit(_CHANGES_MAX))
     has_all = len(rows) < _CHANGES_MAX and view.history_from <= 1
-    rules: dict[object, Rule] = {} if has_all else {_key(each): each for each in present.rules}
+    rules: dict[object, Rule] = (
+        {} if has_all else {_key(present_rule): present_rule for present_rule in present.rules}
+    )
     for (height, index), group in groupby(reversed(rows), lambda row: row[:2]):
         updates = {
             update.operation_index: update for update in history.updates_in(view, height, index)[0]

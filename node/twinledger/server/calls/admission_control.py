@@ -74,7 +74,9 @@ class FairShares:
         wanted = self._by_party[party] + count - part
         if wanted <= 0:
             return True
-        others = sum(max(0, n - part) for each, n in self._by_party.items() if each != party)
+        others = sum(
+            max(0, n - part) for other_party, n in self._by_party.items() if other_party != party
+        )
         return others + 2 * wanted <= self.total - parties * part
 
     def take(self, party: Hashable, count: int) -> None:

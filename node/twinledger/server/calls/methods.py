@@ -95,7 +95,9 @@ def declared_methods(service: type[Service]) -> dict[str, Method]:
     Breaks an invariant if a method has no declared handler, or a declared handler no method.
     """
     proto = service.DESCRIPTOR
-    declared = {name: each.rpc for name, each in vars(service).items() if hasattr(each, "rpc")}
+    declared = {
+        name: handler.rpc for name, handler in vars(service).items() if hasattr(handler, "rpc")
+    }
     methods = dict[str, Method]()
     for method in proto.methods:
         name = handler_name(method.name)

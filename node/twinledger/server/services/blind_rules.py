@@ -65,24 +65,26 @@ class BlindRules:
         answer.is_partial = not self._twins_left
         return answer
 
-    def _of_operation(self, it: Operation) -> _Reads:
+    def _of_operation(self, operation: Operation) -> _Reads:
         is_staff = self._visibility.reader.role in STAFF
-        match it.WhichOneof("kind"):
+        match operation.WhichOneof("kind"):
             case "bind_series" if self._has_rules:
-                yield from self._of_binding(it.bind_series)
+                yield from self._of_binding(operation.bind_series)
             case "set_private_model" if (
-                is_staff and self._has_rules and it.set_private_model.readers
+                is_staff and self._has_rules and operation.set_private_model.readers
             ):
-                yield from self._of_model(fleet_name(it.set_private_model.model))
+                yield from self._of_model(fleet_name(operation.set_private_model.model))
             case "create_twin":
-                self._created[it.create_twin.twin_id] = it.create_twin.model
+                self._created[operation.create_twin.twin_id] = operation.create_twin.model
             case "add_rule":
-                added = read_definition(it.add_rule.definition)
-                version = records.version_name(f"{self._member}/{added.name}", it.add_rule.version)
+                added = read_definition(operation.add_rule.definition)
+                version = records.version_name(
+                    f"{self._member}/{added.name}", operation.add_rule.version
+                )
                 self._definitions[version] = added
             case "accept_rule" if is_staff:
                 yield from self._of_rule(
-                    records.version_name(it.accept_rule.rule, it.accept_rule.version)
+                    records.version_name(operation.accept_rule.rule, operation.accept_rule.version)
                 )
 
     @cached_property
@@ -101,7 +103,11 @@ class BlindRules:
         definition = self._definition(version)
         if along == _OWN and definition.only_raises and not agreed_series(definition):
             return []  # the readers' mirrors raise its alarms
-        related = (related_path(it) for it in definition.paths if it.startswith(RELATED))
+        related = (
+            related_path(rule_path)
+            for rule_path in definition.paths
+            if rule_path.startswith(RELATED)
+        )
         paths = [path for name, path in related if along in (name, None)]
         return [
             (version, series)
@@ -131,7 +137,9 @@ class BlindRules:
         for along, source in self._around(twin):
             for version in binding_rules(self._state, source):
                 yield from (
-                    it for it in self._reads(version, along) if not self._is_private(twin, it[1])
+                    read
+                    for read in self._reads(version, along)
+                    if not self._is_private(twin, read[1])
                 )
 
     def _is_private(self, twin: TwinRecord, series: str) -> bool:
@@ -146,7 +154,9 @@ class BlindRules:
         if twin := find_twin(self._state, TwinId(message.twin_id)):
             decide = self._visibility.access(twin).decide
             caller = self._visibility.reader
-            for version, series in (it for it in self._of_twin(twin) if it[1] in message.series):
+            for version, series in (
+                read for read in self._of_twin(twin) if read[1] in message.series
+            ):
                 if any(
                     decide(caller, permission, series_leaf_key(series)).allowed
                     for permission in Permission
@@ -157,7 +167,9 @@ class BlindRules:
                 () if find_default(self._state, self._member, model) else self._accepted
             ):
                 if member == self._member and self._is_in_scope(message.twin_id, model, version):
-                    yield from (it for it in self._reads(version, _OWN) if it[1] in message.series)
+                    yield from (
+                        read for read in self._reads(version, _OWN) if read[1] in message.series
+                    )
 
     @cached_property
     def _accepted(self) -> list[tuple[str, str]]:
@@ -168,7 +180,7 @@ class BlindRules:
             accepted.append(
                 (records.version_name(rule, records.Acceptance.decode(raw).version), member)
             )
-        return [each for each in accepted if is_in_force(self._state, each[0])]
+        return [acceptance for acceptance in accepted if is_in_force(self._state, acceptance[0])]
 
     def _of_model(self, name: str) -> _Reads:
         """Covers future twins too. With too many twins, it names each rule that might read one."""
@@ -208,7 +220,9 @@ class BlindRules:
                     source.twin_id, source.model, version
                 ):
                     yield from (
-                        it for it in self._reads(version, along) if self._is_private(twin, it[1])
+                        read
+                        for read in self._reads(version, along)
+                        if self._is_private(twin, read[1])
                     )
 
     def _is_in_scope(self, twin_id: str, model: str, version: str) -> bool:

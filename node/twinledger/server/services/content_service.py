@@ -206,7 +206,9 @@ class ContentService:
 
 def _held_page(state: ChainReader, member: str, after: str) -> pb.ListHeldResponse:
     """Examines a page of the paths that a member holds or held, and returns those that it holds."""
-    other_members = {each.name for each in load_consortium(state).members} - {member}
+    other_members = {known_member.name for known_member in load_consortium(state).members} - {
+        member
+    }
     keys = list(islice(state.scan_index(HELD, f"{member}/".encode(), after.encode()), MAX_PAGE))
     page = pb.ListHeldResponse(next_after=keys[-1].decode() if len(keys) == MAX_PAGE else "")
     for key in keys:

@@ -320,7 +320,10 @@ def _evidence_response(local: Iterable[Evidence], state: SortedState) -> pb.List
         local: The evidence that this node found or received, and checked.
         state: The newest state.
     """
-    listed = {each.public_key: _evidence_message(each, each.encode()) for each in local}
+    listed = {
+        local_evidence.public_key: _evidence_message(local_evidence, local_evidence.encode())
+        for local_evidence in local
+    }
     for conviction in convictions(state):
         evidence = decode_evidence(conviction.content)
         message = _evidence_message(evidence, conviction.content)

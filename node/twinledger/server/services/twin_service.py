@@ -259,11 +259,13 @@ class TwinService:
         ):
             after_index = position.after_index if height == position.height else -1
             watched = [
-                each
-                for each in self.updates.of_block(height)
-                if each.update.origin.cursor.index > after_index
+                sendable_update
+                for sendable_update in self.updates.of_block(height)
+                if sendable_update.update.origin.cursor.index > after_index
                 and (
-                    watcher.wants(each.update.twin_id) if each.update.twin_id else watcher.segments
+                    watcher.wants(sendable_update.update.twin_id)
+                    if sendable_update.update.twin_id
+                    else watcher.segments
                 )
             ]
             updates = self._disclosed(watched, watcher, caller) if watched else b""

@@ -89,8 +89,8 @@ class WriteTerms:
         record = find_private_series(self.state, twin_id, series)
         if not (twin and record and number < len(record.bindings)):
             return None
-        it = record.bindings[number]
-        return it if _Twin(self, twin).shows(it, series_leaf_key(series)) else None
+        binding = record.bindings[number]
+        return binding if _Twin(self, twin).shows(binding, series_leaf_key(series)) else None
 
     def _changed(self) -> list[int] | None:
         since = self.request.since
@@ -99,7 +99,8 @@ class WriteTerms:
             if collection := find_collection(self.state, name):
                 newest = changes(self.state, name, range(collection.revision, 0, -1)[:_CHANGES_MAX])
                 changed += [
-                    change.twin for change in takewhile(lambda it: it.height > since, newest)
+                    change.twin
+                    for change in takewhile(lambda record: record.height > since, newest)
                 ]
                 if (
                     len(changed) >= _CHANGES_MAX
@@ -196,13 +197,15 @@ class _Twin:
         """
         periods = []
         borders_us = list[int]()
-        for it, following in zip_longest(bindings, bindings[1:]):
-            if it.erased:
-                end_us = self._reopened_us(it, following) if following else CALENDAR_END_US
-                periods.append((it.from_us, it.to_us if it.sold else max(it.to_us, end_us)))
-            elif not it.closed:
-                kept_us = first_kept_day(it.keep_days, self._asked.times_us[0]) * DAY_US
-                periods.append((it.from_us, min(it.to_us, kept_us)))
+        for binding, following in zip_longest(bindings, bindings[1:]):
+            if binding.erased:
+                end_us = self._reopened_us(binding, following) if following else CALENDAR_END_US
+                periods.append(
+                    (binding.from_us, binding.to_us if binding.sold else max(binding.to_us, end_us))
+                )
+            elif not binding.closed:
+                kept_us = first_kept_day(binding.keep_days, self._asked.times_us[0]) * DAY_US
+                periods.append((binding.from_us, min(binding.to_us, kept_us)))
         for from_us, to_us in sorted(periods):
             if borders_us and from_us <= borders_us[-1]:
                 borders_us[-1] = max(borders_us[-1], to_us)
@@ -210,25 +213,25 @@ class _Twin:
                 borders_us += from_us, to_us
         return borders_us
 
-    def _of_binding(self, it: SeriesBinding, path: str) -> pb.BindingWriteTerms:
+    def _of_binding(self, binding: SeriesBinding, path: str) -> pb.BindingWriteTerms:
         """A seller's writer learns of the buyer's bindings only which readings it must destroy."""
         terms = pb.BindingWriteTerms(
-            keep_days=it.keep_days,
-            from_us=it.from_us,
-            to_us=it.to_us,
-            closed=bool(it.closed),
-            sold=bool(it.sold),
-            erased=it.erased,
+            keep_days=binding.keep_days,
+            from_us=binding.from_us,
+            to_us=binding.to_us,
+            closed=bool(binding.closed),
+            sold=bool(binding.sold),
+            erased=binding.erased,
             refusal=Code.ACCESS_DENIED,
         )
-        if self.shows(it, path):
-            guards = self._guards_of(it)
+        if self.shows(binding, path):
+            guards = self._guards_of(binding)
             model = guards[0].twin.model
             self._is_visible = True
-            terms.owner, terms.refusal = it.owner, self._refusal(guards, path)
+            terms.owner, terms.refusal = binding.owner, self._refusal(guards, path)
             terms.model = model if model.startswith(CHECKED_PREFIX) else ""
-            terms.readers.extend(it.readers)
-            terms.named.extend(it.named)
+            terms.readers.extend(binding.readers)
+            terms.named.extend(binding.named)
         return terms
 
     def _guards_of(self, binding: SeriesBinding) -> list[Guard]:

@@ -55,7 +55,11 @@ def rules_for_writer(
         if not (is_shown and visibility.follows(source_id, name, twin_id)):
             source = load_twin(state, TwinId(source_id))
             rules = twin_rules(state, source, (), with_progress=False)
-            related = (related_path(it) for it in paths_of(rules) if it.startswith(RELATED))
+            related = (
+                related_path(rule_path)
+                for rule_path in paths_of(rules)
+                if rule_path.startswith(RELATED)
+            )
             if any(along == name and is_recorded(path) for along, path in related):
                 readers |= {
                     twin_rule.version: pb.TwinRule(

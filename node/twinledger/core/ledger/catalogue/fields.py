@@ -92,7 +92,9 @@ def derived_fields(code: str, detail: str) -> dict[str, str]:
     """Returns the fields that a detail states; none for an unknown code."""
     if not detail or code not in Code.__members__:
         return {}
-    matches = (_pattern(_BEGINNING + it).search(detail) for it in SENTENCES.get(Code(code), ()))
+    matches = (
+        _pattern(_BEGINNING + sentence).search(detail) for sentence in SENTENCES.get(Code(code), ())
+    )
     beginning = next(filter(None, matches), None)
     ending = _pattern(_KEPT_OUT).search(detail)
     fields = {}

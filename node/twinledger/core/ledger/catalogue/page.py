@@ -46,7 +46,9 @@ def render() -> str:
 
 
 def _render_section(title: str, entries: dict[Code, Entry]) -> str:
-    return "\n".join([f"## {title}\n", *(_render_entry(*each) for each in entries.items())])
+    return "\n".join(
+        [f"## {title}\n", *(_render_entry(*coded_entry) for coded_entry in entries.items())]
+    )
 
 
 def _render_entry(code: Code, entry: Entry) -> str:

@@ -208,8 +208,8 @@ class _Confirmation:
         with self._step(self.title):
             if askable is None:
                 advice.problem(error)
-                for each in (*reasons, "Nothing was signed."):
-                    elements.line(each)
+                for line in (*reasons, "Nothing was signed."):
+                    elements.line(line)
                 self._close_button("Back")
                 return
             elements.line("You cannot do this alone, but you can ask for approval.", "name")
@@ -330,7 +330,7 @@ def _consequences(receipt: TransactionReceipt) -> None:
         firing.rule for firing in receipt.firings if firing.failed and firing not in unsure
     )
     elements.warnings(
-        f"The rule {words.without_versions(each)} failed afterwards." for each in failed
+        f"The rule {words.without_versions(rule_id)} failed afterwards." for rule_id in failed
     )
 
 

@@ -36,7 +36,7 @@ def gist(version: RuleVersion, explanation: tuple[str, ...]) -> str:
     """Returns what a version does, and every term that takes a right from a twin's owner."""
     sentences = [shortened(_behaviour(version, explanation), _SENTENCE_MAX)]
     if version.parties:
-        kept = [f"its {each}" for each in version.protects]
+        kept = [f"its {protected}" for protected in version.protects]
         if version.writes_without_grant or {*version.protects} - {ALARMS}:
             kept.append("the twin's model")
         protected = f", or changing {listing(kept)}," if kept else ""
@@ -58,7 +58,7 @@ def _behaviour(version: RuleVersion, explanation: tuple[str, ...]) -> str:
     if rule is None or not rule.actions:
         return "What it does cannot be put into words, so read its text."
     watched = [f"reads {listing(map(words.key, rule.watched_paths))}"] if rule.watched_paths else []
-    actions = dict.fromkeys(it for action in rule.actions for it in _action(action))
+    actions = dict.fromkeys(sentence for action in rule.actions for sentence in _action(action))
     return f"It {listing([*watched, *actions])}."
 
 
@@ -79,7 +79,7 @@ def _action(action: Action) -> Iterator[str]:
 def text_and_sentences(version: RuleVersion, explanation: tuple[str, ...]) -> None:
     """Adds a version's text, and below it the sentences that explain it."""
     listings.block(version.text)
-    elements.bullets(shortened(each, _SENTENCE_MAX) for each in explanation)
+    elements.bullets(shortened(sentence, _SENTENCE_MAX) for sentence in explanation)
 
 
 def accept_button(visit: Visit, version: RuleVersion, explanation: tuple[str, ...]) -> None:

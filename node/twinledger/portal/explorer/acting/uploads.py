@@ -134,8 +134,8 @@ class FileField:
         if size > self._bytes_max:
             detail = f"it has more than {self._bytes_max / 1e6:.3g} MB"
             raise LedgerError(Code.FILE_TOO_LARGE, detail)
-        own = sum(each for holder, each in _held.values() if holder == account)
-        total = sum(each for _, each in _held.values())
+        own = sum(held_bytes for holder, held_bytes in _held.values() if holder == account)
+        total = sum(held_bytes for _, held_bytes in _held.values())
         if own + size > BYTES_OF_AN_ACCOUNT_MAX or total + size > BYTES_MAX:
             detail = "the mirror holds too many uploads; close other pages that have one"
             raise LedgerError(Code.OVERLOADED, detail)

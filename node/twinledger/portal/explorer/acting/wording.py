@@ -50,7 +50,9 @@ class Row(NamedTuple):
 def vocabularies(view: View, operations: Sequence[Operation]) -> Vocabularies:
     """Returns the words for the twins that operations name, as far as they may be read."""
     result: dict[str, Vocabulary] = {}
-    for operation in (it for outer in operations for it in (outer, *outer.ask_approval.operations)):
+    for operation in (
+        nested for outer in operations for nested in (outer, *outer.ask_approval.operations)
+    ):
         message = getattr(operation, operation.WhichOneof("kind") or "update_twin")
         twin_id = getattr(message, "twin_id", "") or getattr(message, "source_id", "")
         if twin_id and twin_id not in result and len(result) < _TWINS_MAX:
@@ -178,8 +180,8 @@ def _asking(operation: Operation, models: Vocabularies, within: str) -> Iterator
     lifetime = words.duration(asked.lifetime_us)
     yield Row(f"Ask {parties} to approve what follows, within {lifetime}.")
     yield Row("Your reason", f"“{asked.reason}”")
-    for each in asked.operations:
-        yield from rows_of(each, models, within)
+    for inner in asked.operations:
+        yield from rows_of(inner, models, within)
 
 
 def _values(kind: str, message: Any, model: Vocabulary) -> Iterator[Row]:
@@ -261,7 +263,10 @@ def _difference(difference: Difference, model: Vocabulary) -> tuple[str, str]:
         before = before.get("value") if isinstance(before, dict) else None
         after = after.get("value")
     label = model.name(key) if path else key
-    old, new = (whole(model, key, it) if path else words.value(it) for it in (before, after))
+    old, new = (
+        whole(model, key, state_value) if path else words.value(state_value)
+        for state_value in (before, after)
+    )
     if difference.kind is DifferenceKind.REMOVED:
         return label, f"{old} → removed"
     return label, new if difference.kind is DifferenceKind.ADDED else f"{old} → {new}"
@@ -278,7 +283,10 @@ def add_rows(rows: Iterable[Row]) -> None:
                 elements.text(row.value, "value exact")
 
     listed = list(rows)
-    runs = [(it, [*run]) for it, run in groupby(listed, lambda row: row.value is not None)]
+    runs = [
+        (has_values, [*run])
+        for has_values, run in groupby(listed, lambda row: row.value is not None)
+    ]
     share = max(1, _UNFOLDED_MAX // len(runs)) if len(listed) > _UNFOLDED_MAX else len(listed)
     with elements.line(classes="rows"):
         for are_values, run in runs:
@@ -300,13 +308,17 @@ def add_reason(reason: str, author: str = "") -> None:
 def draft_json(operation: Operation, within: str = "") -> Any:
     """Returns a draft's operation as JSON, with words for the fields that are set at signing."""
     form = operation_json(operation)
-    for each in (form, *form.get("operations", ())) if form else ():
-        if each["operation"] == "put_content":
-            each["commitment"] = "(set at signing)"
-        elif each["operation"] == "commit_segment":
-            each.update(dict.fromkeys(("root", "file", "hours", "as_of"), "(set at signing)"))
-        elif each["operation"] == "send_command":
-            each["deadline_us"] = f"(within {within} of signing)" if within else "(set at signing)"
+    for operation_form in (form, *form.get("operations", ())) if form else ():
+        if operation_form["operation"] == "put_content":
+            operation_form["commitment"] = "(set at signing)"
+        elif operation_form["operation"] == "commit_segment":
+            operation_form.update(
+                dict.fromkeys(("root", "file", "hours", "as_of"), "(set at signing)")
+            )
+        elif operation_form["operation"] == "send_command":
+            operation_form["deadline_us"] = (
+                f"(within {within} of signing)" if within else "(set at signing)"
+            )
     return form
 
 

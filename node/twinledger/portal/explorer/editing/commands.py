@@ -86,7 +86,14 @@ def _form(visit: Visit, twin_id: str, model: Vocabulary, name: str) -> None:
 
 def _outcome(view: View, twin_id: str, number: int) -> tuple[str, bool]:
     """Returns how a request stands, and whether that is final."""
-    command = next((it for it in twins.get(view, twin_id).commands if it.number == number), None)
+    command = next(
+        (
+            candidate
+            for candidate in twins.get(view, twin_id).commands
+            if candidate.number == number
+        ),
+        None,
+    )
     if command is None:
         return "It was sent. You may not read its answer, or newer commands have replaced it.", True
     if command.answered:

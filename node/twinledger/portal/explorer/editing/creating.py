@@ -45,7 +45,9 @@ def _load(view: View, model_id: str) -> tuple[dict[str, str], Vocabulary]:
     ids = {*sorted(model_scope.parents(view))[:_MODELS_MAX], model_id} - {""}
     kinds = vocabulary.kinds(view, ids)
     counts = Counter(kinds.values())  # an id is shown only to tell models of one name apart
-    names = sorted((it if counts[it] == 1 else f"{it} ({key})", key) for key, it in kinds.items())
+    names = sorted(
+        (label if counts[label] == 1 else f"{label} ({key})", key) for key, label in kinds.items()
+    )
     none = "(choose)" if consortium.current(view).rules.require_models else "None"
     return {"": none} | {key: name for name, key in names}, vocabulary.of_model(view, model_id)
 

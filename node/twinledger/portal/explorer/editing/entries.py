@@ -150,7 +150,7 @@ def _text(shape: Shape, value: Maybe, zone: tzinfo) -> str:
         case "json":
             return json.dumps(json_form.value_to_json(value), ensure_ascii=False)
         case "choice":
-            typed = [(type(each), each) for _, each in shape.choices]
+            typed = [(type(choice), choice) for _, choice in shape.choices]
             return str(typed.index((type(value), value))) if (type(value), value) in typed else ""
         case "dateTime":
             return _clock_text(value, zone)
@@ -181,7 +181,7 @@ def _parsed(shape: Shape, path: str, text: str, locale: Locale) -> CanonicalValu
                     f"is no JSON that can be stored: {error.detail}", code
                 ) from None
         case "choice":
-            options = {str(number): each for number, (_, each) in enumerate(shape.choices)}
+            options = {str(number): choice for number, (_, choice) in enumerate(shape.choices)}
             if text not in options:
                 raise _UnreadableError("is none of its options")
             return options[text]

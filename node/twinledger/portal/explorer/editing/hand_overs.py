@@ -113,7 +113,7 @@ async def _attach_first(
     # A name of its own, since a version that others may read must not be replaced.
     path = f"{CUSTODY_FILES}/photo-{secrets.token_hex(4)}.{photo.media_type.partition('/')[2]}"
     name = path.removeprefix(f"{FILE}/")
-    subjects = [f"member:{it}" for it in sorted(readers)]
+    subjects = [f"member:{reader}" for reader in sorted(readers)]
     action = attach(
         request.twin_id, photo.content, name=name, media_type=photo.media_type, readers=subjects
     )

@@ -131,7 +131,7 @@ def add_fields(keys: Collection[str], texts: forms.Fields, columns: Sequence[str
             (label, example, choices), text = OPTIONS[key], texts.get(key, "")
             example = example and f"such as {example}"
             if columns and key in _OF_ONE_COLUMN:
-                choices = {"": "(none)"} | {each: each for each in (*columns, text) if each}
+                choices = {"": "(none)"} | {column: column for column in (*columns, text) if column}
             if choices:
                 forms.select(label, key, {**choices, text: choices.get(text, text)}, text)
             elif key in REPEATABLE:
@@ -145,8 +145,12 @@ def texts_of(options: Options) -> dict[str, str]:
     if "reason" in options:  # one field stands for --correct and --reason
         options = {**options, "correct": options["reason"]}
     return {
-        key: "yes" if it is True else "\n".join(it) if isinstance(it, tuple) else str(it)
-        for key, it in {**options, **TableMapping.among(options).given()}.items()
+        key: "yes"
+        if setting is True
+        else "\n".join(setting)
+        if isinstance(setting, tuple)
+        else str(setting)
+        for key, setting in {**options, **TableMapping.among(options).given()}.items()
         if key in OPTIONS
     }
 
@@ -181,8 +185,10 @@ def mapping_of(texts: forms.Fields, exact: TableMapping | None = None) -> TableM
 def _readers(text: str) -> tuple[str, ...] | None:
     """Reads subjects, or members and identities as pages write them. None only if it is blank."""
     subjects = (
-        it if ":" in it or it == EVERY_MEMBER else f"{'identity' if '/' in it else 'member'}:{it}"
-        for it in text.replace(",", " ").split()
+        subject
+        if ":" in subject or subject == EVERY_MEMBER
+        else f"{'identity' if '/' in subject else 'member'}:{subject}"
+        for subject in text.replace(",", " ").split()
     )
     return (*subjects,) if text.strip() else None
 

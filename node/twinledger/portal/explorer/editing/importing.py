@@ -130,7 +130,9 @@ class _ImportPage:
         if "tags" in self._asked and not {*keys} - {"for", "keep"}:
             self._more.set(open=True)
         with self._others.clear():
-            import_options.add_fields([it for it in rest if it not in keys], texts, self._columns)
+            import_options.add_fields(
+                [key for key in rest if key not in keys], texts, self._columns
+            )
 
     def _forget(self) -> None:
         if self._planned:
@@ -228,9 +230,15 @@ class _ImportPage:
         """Puts saved options and answers into the fields, where they can be seen and changed."""
         kept = TableMapping.parse(saved.content, saved.name) if saved else TableMapping()
         if saved is not self._last_saved:
-            texts |= {key: "" for key, it in self._copied.items() if texts.get(key) == it}
+            texts |= {
+                key: ""
+                for key, copied_text in self._copied.items()
+                if texts.get(key) == copied_text
+            }
             copied = import_options.texts_of(kept.given())
-            self._copied = {key: it for key, it in copied.items() if not texts.get(key)}
+            self._copied = {
+                key: copied_text for key, copied_text in copied.items() if not texts.get(key)
+            }
             self._last_saved, self._exact = saved, self._exact.merged(kept)
             texts |= self._copied
         options = import_options.mapping_of(texts, self._exact).given()
@@ -245,7 +253,9 @@ class _ImportPage:
     def _apply_choice(self, choice: FileAnswer, texts: dict[str, str]) -> TableMapping:
         """Puts the answer to a stopped plan into the fields."""
         options = choice.added_to(self._exact.given())
-        new = {k: it for k, it in import_options.texts_of(options).items() if k in choice.options}
+        new = {
+            k: text for k, text in import_options.texts_of(options).items() if k in choice.options
+        }
         self._before_choices = {key: texts.get(key, "") for key in new} | {**self._before_choices}
         self._from_choices = {**self._from_choices, **new}
         texts |= new
@@ -328,7 +338,9 @@ class _ImportPage:
 
 def _subject(texts: forms.Fields) -> list[list[str]]:
     """Returns the fields that say which table goes to which twins. A choice holds for these."""
-    return [texts.get(it, "").split() for it in ("sheet", "table", "twin", "twin_column", "model")]
+    return [
+        texts.get(key, "").split() for key in ("sheet", "table", "twin", "twin_column", "model")
+    ]
 
 
 def _source(upload: Upload) -> Source:
@@ -341,9 +353,9 @@ def _formats() -> str:
     libraries = _LIBRARIES | {known.title: known.library for known in plugins if known.library}
     missing = {name: extra for name, (module, extra) in libraries.items() if not find_spec(module)}
     tables = ", ".join(
-        each
-        for each in ("CSV or other text", "xlsx", "xls", "ods", "Parquet")
-        if each not in missing
+        format_name
+        for format_name in ("CSV or other text", "xlsx", "xls", "ods", "Parquet")
+        if format_name not in missing
     )
     others = (known.title for known in plugins if known.title not in missing)
     offer = (
@@ -372,8 +384,8 @@ def _lines(lines: list[str], aligned: Collection[str] = ()) -> None:
     with elements.line(classes="plan"):
         for is_table, part in groupby(lines[:_LINES_MAX], aligned.__contains__):
             with Tag("div", "first-rows", tabindex=0) if is_table else nullcontext():
-                for each in part:
-                    elements.line(each if is_table else in_words(each))
+                for line in part:
+                    elements.line(line if is_table else in_words(line))
         if rest := lines[_LINES_MAX:]:
             with Tag("details"):
                 Tag("summary", text=plural(len(rest), "more line"))

@@ -25,7 +25,7 @@ class Rights(NamedTuple):
     def allow_some(self, permission: Permission, *tops: str) -> bool:
         """Returns whether a permission holds anywhere at or below a path such as `reported`."""
         below = (decision for decision in self.decisions if decision.partition("/")[0] in tops)
-        return any(self.allow(permission, each) for each in (*tops, *below))
+        return any(self.allow(permission, path_key) for path_key in (*tops, *below))
 
 
 NONE = Rights({})

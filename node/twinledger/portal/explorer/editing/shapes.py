@@ -117,8 +117,8 @@ class Shapes:
         """Returns the shape that keeps the types in a value without a model."""
         if isinstance(value, dict) and value and self._takes(_FIELD_COST * len(value)):
             fields = {
-                name: self.of_value(each, printable(name, _NAME_MAX) or "(no name)")
-                for name, each in value.items()
+                name: self.of_value(inner_value, printable(name, _NAME_MAX) or "(no name)")
+                for name, inner_value in value.items()
             }
             return Shape("object", label, fields=fields)
         return plain(kind_of(value), label)
@@ -138,10 +138,10 @@ class Shapes:
             return Shape("choice", label, choices=tuple(map(_choice, values)))
         if fields and self._takes(_FIELD_COST * len(fields)):
             shapes = {}
-            for each in fields:
-                name = describing.plain_label(each.labels.display_name) or each.name
-                shape = self._of_quantity(model, each.quantity, name)
-                shapes[each.name] = _described(shape, each.labels)
+            for object_field in fields:
+                name = describing.plain_label(object_field.labels.display_name) or object_field.name
+                shape = self._of_quantity(model, object_field.quantity, name)
+                shapes[object_field.name] = _described(shape, object_field.labels)
             return Shape("object", label, fields=shapes)
         kind = {"array": "a list", "enum": "a value"}.get(schema.WhichOneof("kind") or "", "a map")
         example = json.dumps(_example(model, schema, _EXAMPLE_DEPTH), ensure_ascii=False)
@@ -168,7 +168,7 @@ def _example(model: Model, schema: ComplexSchema, depth: int) -> object:
             return next((from_message(value.value) for value in schema.enum.values), "…")
         case "map":
             return {"name": of(schema.map.schema)}
-    return {each.name: of(each.quantity.schema) for each in schema.object.fields[:2]}
+    return {map_field.name: of(map_field.quantity.schema) for map_field in schema.object.fields[:2]}
 
 
 def description_of(labels: Labels) -> str:

@@ -97,7 +97,11 @@ async def open_addition(visit: Visit, twin_id: str) -> None:
         def draw(key: str) -> None:
             _ValueForm(visit, twin, model, key, _NOTHING, audiences)
 
-        keys = [each for each in _addable(twin, model) if allowed.allow(Permission.WRITE, each)]
+        keys = [
+            addable_key
+            for addable_key in _addable(twin, model)
+            if allowed.allow(Permission.WRITE, addable_key)
+        ]
         options = {
             key: f"{model.name(key)} (a new reading)" if is_series(key) else model.name(key)
             for key in keys[:_OPTIONS_MAX]
@@ -149,9 +153,9 @@ def _addable(twin: TwinDetail, model: Vocabulary) -> list[str]:
         elif part.kind == "property":
             for section in ("reported", "desired")[: 1 + part.content.property.writable]:
                 key = f"{section}/{path}"
-                is_taken = any(overlap(key, each) for each in taken)
+                is_taken = any(overlap(key, taken_key) for taken_key in taken)
                 keys += [f"{key}/{name}" for name in model.fields(key)] if is_taken else [key]
-    return [key for key in keys if not any(overlap(key, each) for each in taken)]
+    return [key for key in keys if not any(overlap(key, taken_key) for taken_key in taken)]
 
 
 class _ValueForm:

@@ -117,7 +117,7 @@ def _certificate(block: BlockSummary, head: tuple[int, tuple[str, ...]] | None) 
                 "receipts": header.receipts_root,
                 "state": header.state_root,
             }
-            elements.facts({label: each.hex() for label, each in hashes.items()}, "hash")
+            elements.facts({label: digest.hex() for label, digest in hashes.items()}, "hash")
 
 
 def _transactions(
@@ -238,8 +238,8 @@ async def _consequences(visit: Visit, transaction_id: bytes) -> None:
     with elements.card("What rules did then", "the last first"):
         if not explained:
             elements.empty("They fired for twins that you may not read.")
-        for each in explained:
-            firings.entry(each, with_cause=False)
+        for explained_firing in explained:
+            firings.entry(explained_firing, with_cause=False)
     sentences.more(visit, cursor, "More", "First page")
 
 

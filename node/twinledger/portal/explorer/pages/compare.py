@@ -140,11 +140,13 @@ def _comparable(view: View, where: Filter, held: Sequence[Quantity]) -> list[_Ch
     wanted = model_scope.wanted(view, where)
     result = []
     used = [model for model, _ in facets.twins_by_model(view) if wanted is None or model in wanted]
-    models = [vocabulary.of_model(view, each) for each in used[: facets.MODELS_EXAMINED]]
+    models = [vocabulary.of_model(view, model_id) for model_id in used[: facets.MODELS_EXAMINED]]
     for key in (quantity.key for quantity in held if quantity.numeric):
-        named = tuple(dict.fromkeys(unit for each in models if (unit := each.unit(key))))
-        if named or not any(each.is_enum(key) for each in models):
-            names = {each.name(key) for each in models} - {words.key(key)}
+        named = tuple(
+            dict.fromkeys(unit for model_words in models if (unit := model_words.unit(key)))
+        )
+        if named or not any(model_words.is_enum(key) for model_words in models):
+            names = {model_words.name(key) for model_words in models} - {words.key(key)}
             result.append(_Choice(key, names.pop() if len(names) == 1 else words.key(key), named))
     return sorted(result, key=lambda choice: (not is_series(choice.key), choice.key))
 
@@ -157,7 +159,7 @@ def _usual_quantity(quantities: Sequence[_Choice]) -> _Choice:
 def key_named(path: str, keys: Sequence[str]) -> str | None:
     """Returns the key that a path means, in the order of REST; a desired value comes last."""
     meant = (path, *(f"{section}/{path}" for section in ("reported", "telemetry", "desired")))
-    return next((each for each in meant if each in keys), None)
+    return next((key for key in meant if key in keys), None)
 
 
 def bounds_us(period: str, now_us: int, zone: tzinfo) -> tuple[int, int]:
@@ -247,13 +249,13 @@ async def show(visit: Visit) -> None:
         await visit.reload_after_loss((twin.id, twin.key) for twin in answer.ranked)
         return answer
 
-    await Region("the comparison", load, lambda each: _draw(visit, query, each)).reload()
+    await Region("the comparison", load, lambda loaded: _draw(visit, query, loaded)).reload()
 
 
 def _choices(visit: Visit, query: _Query, quantities: list[_Choice], members: list[str]) -> None:
     quantity = query.quantity
     elements.choice("Value", "of", {choice.key: choice.name for choice in quantities}, quantity.key)
-    periods = {key: each[0] for key, each in _PERIODS.items()} | {_CUSTOM: "From … to …"}
+    periods = {key: period[0] for key, period in _PERIODS.items()} | {_CUSTOM: "From … to …"}
     elements.choice("Period", "period", periods, query.period)
     holding_field.add(visit, members)
     has_amount = quantity.is_rate and not query.holding
@@ -291,7 +293,7 @@ async def _rank(visit: Visit, query: _Query) -> _Answer:
     plot = None
     if query.order == _AMOUNT:
         ranked = sorted(ranked, key=lambda twin: -query.figure(twin)[0])[:_LISTED]
-    if len({each.unit for each in answer.twins}) == 1:  # else some have none, and nobody wins
+    if len({ranked.unit for ranked in answer.twins}) == 1:  # else some have none, and nobody wins
         first = ranked[0]
         from_us = query.from_us
         to_us = query.to_us
@@ -320,7 +322,9 @@ def _draw(visit: Visit, query: _Query, loaded: _Answer) -> None:
     if not ranked:
         with elements.card():
             advice = "Choose another period, or another kind of twin."
-            is_private = any(each.reason is UnrankedReason.PRIVATE for each in answer.unranked)
+            is_private = any(
+                unranked_twin.reason is UnrankedReason.PRIVATE for unranked_twin in answer.unranked
+            )
             verb = "is open to you" if is_private or answer.gaps else "was reported"
             elements.empty(f"No value of {name} {verb} for {query.dates}.", advice)
         if visit.parameter("period"):
@@ -333,7 +337,7 @@ def _draw(visit: Visit, query: _Query, loaded: _Answer) -> None:
     if not is_series(query.quantity.key):
         with elements.note(f"Only twins that were given a value of {name} in the period count. "):
             order = f"{'' if query.order == Statistic.MIN else '-'}{query.quantity.key}"
-            kept = {each: visit.parameter(each) for each in ("q", "model", "owner")}
+            kept = {name: visit.parameter(name) for name in ("q", "model", "owner")}
             address = elements.address("/twins", kept | {"sort": order})
             elements.link("List all by their present value", address)
     if answer.members:
@@ -418,7 +422,7 @@ def _first(visit: Visit, query: _Query, ranked: list[RankedTwin], total: int, pl
     twin, *others = ranked
     best = query.figure(twin)[0]
     tied = [other.id for other in others if math.isclose(query.figure(other)[0], best)]
-    tied = [each for each in tied if each != twin.id]
+    tied = [twin_id for twin_id in tied if twin_id != twin.id]
     name = query.quantity.name
     lead = {
         _AMOUNT: f"the most {name} in total",

@@ -57,7 +57,7 @@ async def show(visit: Visit) -> None:
         _keep(visit, "twin", "during")
         end_us = words.now_us() if to_us is None else to_us
         PeriodFields("Show").fill(end_us - 7 * DAY_US if from_us is None else from_us, end_us)
-    region = Region("the episodes", load, lambda it: _draw(visit, *it))
+    region = Region("the episodes", load, lambda loaded: _draw(visit, *loaded))
     await coverage.wait(visit.mirror, visit.identity)
     await visit.show(region, is_live=bool(twin_id) and not after)
 
@@ -112,7 +112,10 @@ def _spells(spells: Page[Spell]) -> None:
         elements.table(headings, numeric=(2, 3)) as cell,
     ):
         for spell in spells.items:
-            texts = [words.moment(each) if each else "" for each in (spell.start_us, spell.end_us)]
+            texts = [
+                words.moment(time_us) if time_us else ""
+                for time_us in (spell.start_us, spell.end_us)
+            ]
             texts += ["" if spell.not_checked else alarm_sentences.minutes(spell.held_us)]
             for text in (*texts, alarm_sentences.peak(spell), alarm_sentences.remarks(spell)):
                 cell().write(text)

@@ -44,7 +44,7 @@ async def _open(visit: Visit, twin_id: str) -> None:
         await make(_request(twin_id, fields, has_values=bool(offered)))
 
     async def submit_alarm(fields: forms.Fields) -> None:
-        from_us, to_us = (_time_us(fields.get(each, "")) for each in ("since", "until"))
+        from_us, to_us = (_time_us(fields.get(name, "")) for name in ("since", "until"))
         await make(CaseRequest(twin_id, from_us, to_us, alarm=fields.get("alarm", "")))
 
     async def make(request: CaseRequest) -> None:

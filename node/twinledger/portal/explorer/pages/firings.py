@@ -50,8 +50,10 @@ def described(view: View, firings: tuple[ExplainedFiring, ...]) -> list[Listed]:
             *(effect.update.twin_id for effect in firing.effects[:_EFFECTS_MAX]),
         }
         models = {
-            each: vocabulary.of_model(view, history.model_at(view, each, height=firing.height))
-            for each in named
+            twin_id: vocabulary.of_model(
+                view, history.model_at(view, twin_id, height=firing.height)
+            )
+            for twin_id in named
         }
         own = any(author.startswith(f"{view.reader.member}/") for author in firing.authors)
         retired = details.retired_among(view, named)

@@ -138,7 +138,7 @@ def _with_display_names(view: View, graph: Graph) -> Graph:
 
 def _form(visit: Visit, question: Question) -> None:
     with elements.card(), elements.form("/graph"):
-        options = {each.value: text for each, text in _QUESTIONS.items()}
+        options = {choice.value: text for choice, text in _QUESTIONS.items()}
         elements.field("Twin", "twin", twin_name(visit.parameter("twin")), placeholder="its id")
         elements.choice("Question", "question", options, question)
         if question is Question.PATH:

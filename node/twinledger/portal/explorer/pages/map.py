@@ -92,13 +92,17 @@ def _attention(view: View, where: Filter, plan: Map) -> _Attention:
     outlook = silent_twins.outlook(view, where, _EXAMINED_MAX + 1)
     others = {*plan.twin_ids}.difference(every.twin_ids)
     has_suspects = outlook.silent or every.doubts or not outlook.sees_all
-    ids = sorted(others if has_suspects else (), key=lambda it: (it not in outlook.silent, it))
+    ids = sorted(
+        others if has_suspects else (), key=lambda twin_id: (twin_id not in outlook.silent, twin_id)
+    )
     visible = twins.page(view, Filter(twin_ids=tuple(ids[:_EXAMINED_MAX])), limit=_EXAMINED_MAX)
     unknown = [
-        each
-        for twin_id, each in conditions.of_twins(view, [twin.id for twin in visible.items]).items()
-        if each.condition.calm in (Calm.HIDDEN, Calm.NOT_CHECKED)
-        or (each.condition.silence and silences.watching(view, view.twin(twin_id)))
+        description
+        for twin_id, description in conditions.of_twins(
+            view, [twin.id for twin in visible.items]
+        ).items()
+        if description.condition.calm in (Calm.HIDDEN, Calm.NOT_CHECKED)
+        or (description.condition.silence and silences.watching(view, view.twin(twin_id)))
     ]
     first = [*conditions.of_twins(view, every.twin_ids[:_LISTED]).values()]
     is_whole = not ids[_EXAMINED_MAX:] and (outlook.is_whole or not outlook.has_rules)
@@ -171,7 +175,9 @@ class _MapPage:
 
     def _draw_troubled(self, answer: _Attention) -> None:
         (twin_ids, has_more, doubts), listed, unknown, is_whole = answer
-        self._canvas.flag(troubled=twin_ids, unknown=[each.condition.twin_id for each in unknown])
+        self._canvas.flag(
+            troubled=twin_ids, unknown=[description.condition.twin_id for description in unknown]
+        )
         count = "More than " * has_more + plural(len(twin_ids), "twin")
         verb = "needs" if len(twin_ids) == 1 else "need"
         Tag("h2", text=f"{count} {verb} attention now" if twin_ids else "No alarm that you may see")
@@ -189,12 +195,14 @@ class _MapPage:
         elements.warnings(doubts)
 
     def _list(self, listed: Sequence[Described]) -> None:
-        for each in listed:
-            twin_id = each.condition.twin_id
+        for description in listed:
+            twin_id = description.condition.twin_id
             with elements.line(classes="entry"):
                 elements.button(twin_id, partial(self._point_out, twin_id), "button slight")
-                conditions.mark(each)
-                elements.note(" ".join([*conditions.causes(each), conditions.holder(each)]))
+                conditions.mark(description)
+                elements.note(
+                    " ".join([*conditions.causes(description), conditions.holder(description)])
+                )
 
     async def _ready(self) -> None:
         self._canvas.encircle(self._visit.twin())
@@ -215,7 +223,7 @@ class _MapPage:
     async def _rescale(self, role: str, key: str) -> None:
         plan = self._plan
         known = self._scales[role]
-        quantity = next((each for each in plan.quantities if each.key == key), None)
+        quantity = next((candidate for candidate in plan.quantities if candidate.key == key), None)
         if quantity is None:
             self._scales[role] = None
         elif known is None or known.quantity.key != key:
@@ -471,7 +479,7 @@ def _value_of(
     twin = twins.get(view, twin_id)
     positions = {key for source in plan.sources for key in source.keys}
     keys = [key for key in _numbers_of(twin) if key not in positions]
-    key = next((each for each in (*wanted, *keys) if each in keys), "")
+    key = next((candidate for candidate in (*wanted, *keys) if candidate in keys), "")
     if time_us is None or not key:
         return twin, key, _numbers_of(twin).get(key)
     if not twins.values_at(view, key, time_us=time_us, twin_ids=[twin_id]):

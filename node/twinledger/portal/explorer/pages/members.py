@@ -231,7 +231,7 @@ async def show_proposal(visit: Visit) -> None:
     number = visit.number("proposal") or 0
     answer = await visit.ask(_proposal, number)
     region = Region(
-        "the proposal", lambda: visit.ask(_proposal, number), lambda each: _page(visit, *each)
+        "the proposal", lambda: visit.ask(_proposal, number), lambda loaded: _page(visit, *loaded)
     )
     region.draw(answer)
     visit.follow(region.keep_up)
@@ -382,6 +382,6 @@ def _terms(agreed: Consortium) -> dict[str, str]:
 
 def _settings(numbers: dict[str, int]) -> dict[str, str]:
     return {
-        name.removesuffix("_us").replace("_", " "): setting_value(name, each)
-        for name, each in numbers.items()
+        name.removesuffix("_us").replace("_", " "): setting_value(name, number)
+        for name, number in numbers.items()
     }

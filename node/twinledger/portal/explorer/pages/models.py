@@ -59,10 +59,10 @@ async def show_models(visit: Visit) -> None:
     sentences.more(visit, page.next, "More", "First page")
     if labels := [count for count in counts if count and not count.startswith(CHECKED_PREFIX)]:
         with elements.card("Labels without a model", "the types of their values are not checked"):
-            for each in labels[:_PAGE]:
+            for model_label in labels[:_PAGE]:
                 with elements.line(classes="entry"):
-                    elements.model_link(each, each, "name grows")
-                    elements.text(plural(counts[each], "twin"), "fixed-size")
+                    elements.model_link(model_label, model_label, "name grows")
+                    elements.text(plural(counts[model_label], "twin"), "fixed-size")
             elements.rest(len(labels) - _PAGE, "entry note")
 
 
@@ -76,7 +76,7 @@ def _table(
             with cell():
                 elements.model_link(names[model.id], model.id, "name")
                 elements.note(model.id)
-            parents = ", ".join(names[each] for each in model.extends[:_PARENTS_MAX])
+            parents = ", ".join(names[parent_id] for parent_id in model.extends[:_PARENTS_MAX])
             cell().write(parents + (", …" if model.extends[_PARENTS_MAX:] else ""))
             cell().classes("quiet").write(words.authors(record.origin.authors))
             cell().write(f"{counts.get(model.id, 0):,}")
@@ -113,10 +113,12 @@ def described(view: View, model_id: str, first: int = 0) -> Description:
     }
     contents = list(model.parts.values())[first : first + _CONTENTS_PAGE]
     linked = {identifier for ids in relatives.values() for identifier in ids[:_RELATIVES_MAX]}
-    linked |= {each for part in contents for each in (part.model.id, _target(part))}
+    linked |= {related_id for part in contents for related_id in (part.model.id, _target(part))}
     names = vocabulary.kinds(view, linked.intersection(parents))
     counts = dict(facets.twins_by_model(view))
-    family = sum(counts.get(each, 0) for each in model_scope.family_of(view, model_id))
+    family = sum(
+        counts.get(relative_id, 0) for relative_id in model_scope.family_of(view, model_id)
+    )
     return Description(record, model, contents, relatives, names, counts.get(model_id, 0), family)
 
 

@@ -55,7 +55,9 @@ async def show(visit: Visit) -> None:
         _figures,
     )
     with elements.card("What happened last", f"times in {viewer_zone.name()}"):
-        recent = Region("updates", lambda: visit.ask(_recent), lambda each: _last(visit, each), "")
+        recent = Region(
+            "updates", lambda: visit.ask(_recent), lambda loaded: _last(visit, loaded), ""
+        )
     await visit.show(attention)
     await visit.present()
     await visit.show(inbox_link, figures, recent)
@@ -88,8 +90,8 @@ def _draw_attention(attention: _Attention) -> None:
     title, state = _headline(attention.troubled, outlook)
     with elements.card(classes="condition"):
         elements.Tag("h2", "state", title, data_state=state)
-        for each in first:
-            conditions.entry(each)
+        for description in first:
+            conditions.entry(description)
         if len(twin_ids) > len(first):
             with elements.line(classes="entry"):
                 elements.link("Show them all", "/twins", "button")

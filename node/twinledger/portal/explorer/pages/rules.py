@@ -80,7 +80,7 @@ async def show_rules(visit: Visit) -> None:
         "What the ledger checks and does by itself, for the twins of those who accepted it.",
     )
     await visit.show(
-        Region("rules", lambda: visit.ask(_rows, after), lambda each: _table(visit, each))
+        Region("rules", lambda: visit.ask(_rows, after), lambda rows: _table(visit, rows))
     )
 
 
@@ -347,7 +347,7 @@ def _firings(visit: Visit, version: RuleVersion, activity: _Activity) -> None:
         chart = plot.chart
         model = activity.explained[0].models[plot.chart.twin_id]
         title = f"{model.name(chart.key)} of {chart.twin_id}"
-        listed = tuple(each.firing for each in activity.explained)
+        listed = tuple(listed.firing for listed in activity.explained)
         with elements.card(f"The {title}", "a line marks each firing listed below"):
             drawing = drawings.of_plot(plot, model)
             marks_us = _times_us(listed, chart.twin_id)
@@ -360,8 +360,8 @@ def _firings(visit: Visit, version: RuleVersion, activity: _Activity) -> None:
     with elements.card(heading, f"times in {viewer_zone.name()}"):
         if not activity.explained:
             elements.empty(*_silence(version))
-        for each in activity.explained:
-            firings.entry(each)
+        for explained_firing in activity.explained:
+            firings.entry(explained_firing)
         if twin_id or cause or kind == "Failures":
             elements.last_link("Show all firings", visit.address(**dict.fromkeys(_CHOICES)))
     sentences.more(visit, activity.cursor, "Older", "Newest")

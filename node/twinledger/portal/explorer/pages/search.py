@@ -67,8 +67,13 @@ def _search(view: View, text: str) -> tuple[list[_Hit], tuple[str, ...]]:
             for listed_twin in twins.following(view, by_id, "", _LISTED_MAX)
         } | listed
     hits += [
-        _Hit(twin_id, words.kind(it.model.kind, it.condition.owner), f"/twins/{twin_id}", it)
-        for twin_id, it in conditions.of_twins(view, [*listed][:_LISTED_MAX]).items()
+        _Hit(
+            twin_id,
+            words.kind(description.model.kind, description.condition.owner),
+            f"/twins/{twin_id}",
+            description,
+        )
+        for twin_id, description in conditions.of_twins(view, [*listed][:_LISTED_MAX]).items()
     ]
     if page.next:
         hits.append(_Hit("All twins that match", "", elements.address("/twins", {"q": text})))

@@ -31,14 +31,21 @@ _LINKING: Final = {"relate": "linked", "unrelate": "unlinked"}
 
 async def with_private_values(visit: Visit, updates: Sequence[Update]) -> list[Update]:
     """Returns one twin's history with the private values that its updates put."""
-    puts = [each.entry.update for each in updates if each.entry.update.kind == "put_content"]
+    puts = [
+        explained_update.entry.update
+        for explained_update in updates
+        if explained_update.entry.update.kind == "put_content"
+    ]
     if not puts:
         return list(updates)
     records = await visit.ask(lambda view: [contents.put_by(view, put) for put in puts])
     wanted = [record for record in records if record and not is_file(record.path)]
     opened = await contents.open_all(visit.mirror, visit.identity, wanted)
     by_version = {(str(detail.record.twin_id), detail.record.number): detail for detail in opened}
-    keys = [(each.entry.update.twin_id, each.entry.update.version) for each in updates]
+    keys = [
+        (explained_update.entry.update.twin_id, explained_update.entry.update.version)
+        for explained_update in updates
+    ]
     return [x._replace(private=by_version.get(key)) for x, key in zip(updates, keys, strict=True)]
 
 

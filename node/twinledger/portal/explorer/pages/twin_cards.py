@@ -76,13 +76,13 @@ def values(
                 elements.field(f"Search among {total:,}", "values", wanted, "search")
         if matching:
             with elements.table(("Name", "Value", "Reported", ""), [3], "paths") as cell:
-                for each in matching[:_VALUES_MAX]:
-                    if isinstance(each, Value):
-                        _value_row(visit, cell, twin, model, each, charted, desired, add_button)
-                    elif isinstance(each, PrivateSummary):
-                        _series_row(cell, model, each)
+                for match in matching[:_VALUES_MAX]:
+                    if isinstance(match, Value):
+                        _value_row(visit, cell, twin, model, match, charted, desired, add_button)
+                    elif isinstance(match, PrivateSummary):
+                        _series_row(cell, model, match)
                     else:
-                        _private_row(visit, cell, model, each, add_button)
+                        _private_row(visit, cell, model, match, add_button)
         else:
             elements.empty("It has no values that you may read.")
 
@@ -259,13 +259,13 @@ def _groups(
     view: View, twin: TwinDetail, links: Sequence[Link], *, is_incoming: bool
 ) -> list[LinkGroup]:
     """Returns the first groups, each named by the model of its first source."""
-    named = [list(each) for _, each in groupby(links, attrgetter("name"))][:_GROUPS_MAX]
+    named = [list(group) for _, group in groupby(links, attrgetter("name"))][:_GROUPS_MAX]
     groups = []
-    for each in named:
-        model_id = view.twin(each[0].source_id).model if is_incoming else twin.model
-        name = vocabulary.of_model(view, model_id).relationship(each[0].name)
-        first = tuple(each[: max(2, _LINKS_MAX // len(named))])
-        groups.append(LinkGroup(name, is_incoming, len(each), first))
+    for same_name_links in named:
+        model_id = view.twin(same_name_links[0].source_id).model if is_incoming else twin.model
+        name = vocabulary.of_model(view, model_id).relationship(same_name_links[0].name)
+        first = tuple(same_name_links[: max(2, _LINKS_MAX // len(named))])
+        groups.append(LinkGroup(name, is_incoming, len(same_name_links), first))
     return groups
 
 
@@ -318,7 +318,7 @@ def dependents(around: Surroundings, at: str) -> None:
     if all(link.name == PREDICTS for link in (*twin.incoming, *twin.outgoing)):
         return  # nothing depends on its predictor
     with elements.card("In the network"):
-        if any(each.depth > 1 for each in around.upstream.twins):  # else they are listed above
+        if any(traced.depth > 1 for traced in around.upstream.twins):  # else they are listed above
             _traced("Relationships lead to it from", around.upstream, at, "nothing")
         _traced("If it fails, these are cut off", around.impact, at, "none")
         elements.last_link("Show on the map", elements.address("/map", {"twin": twin.id, "at": at}))

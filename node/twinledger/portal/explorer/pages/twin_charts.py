@@ -262,7 +262,10 @@ class ValueChart:
                     elements.text(f": {drawings.episodes_caption(page)}.")
 
     def _remarks(self, plot: Plot) -> None:
-        texts = [corrected.sentence(it.change, self._words) for it in plot.replaced[:_NAMED_MAX]]
+        texts = [
+            corrected.sentence(replacement.change, self._words)
+            for replacement in plot.replaced[:_NAMED_MAX]
+        ]
         summary = f"✕ {drawings.corrections_caption(plot, self._words)}"
         _folded(summary, texts, plot.chart.corrections)
         # A chart draws the corrections that a table of buckets would lack.

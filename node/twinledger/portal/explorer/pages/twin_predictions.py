@@ -184,9 +184,9 @@ def _thinned(card: Scorecard) -> list[tuple[int, float]]:
     if len(card.points) <= _POINTS_MAX:
         return list(card.points)
     every_us = (card.points[-1][0] - card.points[0][0]) // _POINTS_MAX + 1
-    groups = ([*group] for _, group in groupby(card.points, lambda each: each[0] // every_us))
+    groups = ([*group] for _, group in groupby(card.points, lambda point: point[0] // every_us))
     return sorted(
-        {pick(group, key=lambda each: each[1]) for group in groups for pick in (min, max)}
+        {pick(group, key=lambda point: point[1]) for group in groups for pick in (min, max)}
     )
 
 

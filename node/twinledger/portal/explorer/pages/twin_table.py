@@ -133,18 +133,18 @@ def _rows(visit: Visit, table: Table) -> None:
         headings += [partial(sorter, _title(table, path), path) for path in query.columns]
     else:
         headings.append("Value")
-    has_kinds = len({each.model.kind for each in table.described.values()}) > 1
+    has_kinds = len({listed.model.kind for listed in table.described.values()}) > 1
     with elements.table(headings, numeric=range(3, len(headings)), classes="fleet") as cell:
         for twin in items:
-            it = table.described[twin.id]
+            description = table.described[twin.id]
             with cell():
                 elements.twin_link(twin.id)
                 if has_kinds:
-                    elements.note(it.model.kind)
+                    elements.note(description.model.kind)
             with cell(), elements.line():
-                conditions.mark(it)
-                if it.condition.is_troubled or it.condition.silence:
-                    elements.note(next(conditions.causes(it)))
+                conditions.mark(description)
+                if description.condition.is_troubled or description.condition.silence:
+                    elements.note(next(conditions.causes(description)))
             with cell(), elements.line(twin.custodian):
                 if twin.custodian != twin.owner:
                     elements.note(f"owner: {twin.owner}")
@@ -152,7 +152,7 @@ def _rows(visit: Visit, table: Table) -> None:
                 [[column] for column in query.columns] if query.has_columns else [query.columns]
             ):
                 with cell():
-                    _first_value(visit, twin, it, paths, is_named=not query.has_columns)
+                    _first_value(visit, twin, description, paths, is_named=not query.has_columns)
 
 
 def _title(table: Table, path: str) -> str:
@@ -165,20 +165,20 @@ def _title(table: Table, path: str) -> str:
 
 
 def _first_value(
-    visit: Visit, twin: ListedTwin, it: Described, paths: Sequence[str], *, is_named: bool
+    visit: Visit, twin: ListedTwin, description: Described, paths: Sequence[str], *, is_named: bool
 ) -> None:
-    value: Value | None = next((twin.values[x] for x in paths if x in twin.values), None)
+    value: Value | None = next((twin.values[path] for path in paths if path in twin.values), None)
     key = value.key if value else next((path for path in paths if path in twin.private), None)
     if key is None:
         return
     with elements.line():
-        elements.text(f"{it.model.name(key)} " * is_named, "quiet")
+        elements.text(f"{description.model.name(key)} " * is_named, "quiet")
         if value is None:
             elements.text("private", "quiet")
             return
-        claim = claims.of_value(visit, twin.id, path_values.stored(value), it.model)
+        claim = claims.of_value(visit, twin.id, path_values.stored(value), description.model)
         button = verifying.button(visit, claim, "Verify", "provable value")
-        button.write(it.model.value(key, value.value))
+        button.write(description.model.value(key, value.value))
         if is_series(key):
             with elements.note():
                 visit.age(value.time_us)

@@ -72,7 +72,7 @@ def _as_choice(view: View, used: ModelInUse, counts: Mapping[str, int]) -> Model
     """Returns a model or label by the name that finds it, with the twins of its subtypes."""
     name = model_scope.name_of(view, used.model)
     family = model_scope.named(view, name, subtypes=True)
-    return replace(used, model=name, twins=sum(counts.get(each, 0) for each in family))
+    return replace(used, model=name, twins=sum(counts.get(model_id, 0) for model_id in family))
 
 
 def chosen_terms(visit: Visit) -> list[tuple[str, str]]:
@@ -88,7 +88,7 @@ def model_names(choices: Facets) -> dict[str, str]:
     names = {x.model: x.label or words.model(x.model) for x in choices.models if x.model}
 
     def unique(model: str) -> str:
-        namesakes = [each for each, name in names.items() if name == names[model]]
+        namesakes = [model_id for model_id, name in names.items() if name == names[model]]
         stem, _, version = model.partition(";")
         if not namesakes[1:]:
             return names[model]
@@ -158,7 +158,7 @@ def _query(visit: Visit, choices: Facets) -> twin_table.Query:
     columns = [path for path in dict.fromkeys(asked) if path not in ("id", BY_CONDITION)]
     keys = [quantity.key for quantity in choices.quantities]
     # An object that some twins have field by field would be a column with a warning.
-    usual = [key for key in keys if not any(each.startswith(f"{key}/") for each in keys)]
+    usual = [key for key in keys if not any(other_key.startswith(f"{key}/") for other_key in keys)]
     columns += [
         key for key in usual if not any(key in filters.keys_of(column) for column in columns)
     ]
@@ -184,7 +184,7 @@ async def show(visit: Visit) -> None:
         hint = "a name, any text, or a test such as weight>5"
         elements.field("Search", "q", visit.parameter("q"), "search", placeholder=hint)
         Tag("button", "button", "Search", type="submit")
-        is_narrowed = any(visit.parameter(each) for each in ("owner", "custodian"))
+        is_narrowed = any(visit.parameter(name) for name in ("owner", "custodian"))
         with elements.details("Filter and order", open=is_narrowed or None):
             _filter_and_order(visit, choices, query.sort)
     with elements.details("Columns and saved views"):
@@ -204,9 +204,9 @@ async def show(visit: Visit) -> None:
 
 def _filter_and_order(visit: Visit, choices: Facets, sort: str) -> None:
     orders = {BY_CONDITION: "Trouble first", "id": "Id, A to Z", "-id": "Id, Z to A"}
-    for each in choices.quantities:
-        name = _quantity_name(each)
-        orders |= {f"-{each.key}": f"{name}, highest first", each.key: f"{name}, lowest first"}
+    for choice in choices.quantities:
+        name = _quantity_name(choice)
+        orders |= {f"-{choice.key}": f"{name}, highest first", choice.key: f"{name}, lowest first"}
     with elements.line(classes="filters"):
         model_and_owner(visit, choices)
         elements.choice("Order", "sort", orders | _kept(sort, orders), sort)

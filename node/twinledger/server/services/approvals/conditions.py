@@ -100,8 +100,10 @@ def _values(state: ChainReader, viewer: Visibility[StateView], twin: TwinRecord)
 def _parts_left(
     state: ChainReader, viewer: Visibility[StateView], move: Move, moves: Sequence[Move]
 ) -> Iterator[str]:
-    going = {each.twin_id for each in moves}
-    for name in sorted({CONTAINS, *(each.relationship for each in moves if each.relationship)}):
+    going = {twin_move.twin_id for twin_move in moves}
+    for name in sorted(
+        {CONTAINS, *(twin_move.relationship for twin_move in moves if twin_move.relationship)}
+    ):
         prefix = relationship_key(move.twin_id, name, TwinId(""))
         for key, _ in state.scan(prefix):
             part = key.removeprefix(prefix).decode()
@@ -144,7 +146,7 @@ class _Alarms:
         rules = _raising_rules(state, twin)
         is_private = tallies.private_bytes(state, twin.twin_id) > 0
         timed = (series_read_by(rule) for rule in rules if rule.second and rule.second.duration_us)
-        series = {name: CALENDAR_END_US for each in timed for name in each}
+        series = {name: CALENDAR_END_US for series_names in timed for name in series_names}
         return _Alarms(is_private or any(map(_is_beyond_ledger, rules)), series)
 
     @property

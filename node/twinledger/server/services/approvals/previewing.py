@@ -86,7 +86,11 @@ def _signers(
         approved = approver(visibility.state, seat, visibility.time_us)
         if signer := visibility.reader if position == own else approved:
             signers[seat.party] = signer
-    free = [Subject.parse(it.party) for it in approval.seats if not it.declined]
+    free = [
+        Subject.parse(approval_seat.party)
+        for approval_seat in approval.seats
+        if not approval_seat.declined
+    ]
     for party in sorted(free, key=lambda subject: (not subject.identity, not subject.role)):
         taken = [asker, *signers.values()]
         if party.text not in signers and (

@@ -90,10 +90,10 @@ def _described(view: View, groups: Sequence[AlarmGroup]) -> Listed:
         for alarm in alarms
         if alarm.rule and alarm.firings and not alarm.correction
     ]
-    corrections = {each: corrected.of_alarm(view, *each) for each in by_rules}
+    corrections = {alarm_key: corrected.of_alarm(view, *alarm_key) for alarm_key in by_rules}
     custodians = {
         twin_id: leg.member
-        for twin_id in {each for each, _ in keys}
+        for twin_id in {twin_id for twin_id, _ in keys}
         for leg in custody.of_twin(view, twin_id, limit=1).items
     }
     triggers = {
@@ -124,7 +124,7 @@ async def _with_files(visit: Visit, listing: Awaitable[Listed]) -> Listed:
 
 async def show(visit: Visit) -> None:
     """Fills the page. With `show`, or with both `twin` and `name`, it lists single alarms."""
-    chosen, after, name = (visit.parameter(each) for each in ("show", "after", "name"))
+    chosen, after, name = (visit.parameter(name) for name in ("show", "after", "name"))
     where = AlarmFilter.of(
         closed=chosen == "closed",
         dismissed=chosen == "dismissed",
@@ -148,7 +148,7 @@ async def show(visit: Visit) -> None:
     region = Region(
         "alarms",
         lambda: _with_files(visit, visit.ask(_listed, where, _PAGE, after or None, singly=singly)),
-        lambda each: _list(visit, where, each),
+        lambda listed: _list(visit, where, listed),
     )
     await coverage.wait(visit.mirror, visit.identity)
     await visit.show(region, is_live=not after)

@@ -41,24 +41,24 @@ def following(view: View, approval: ApprovalDetail) -> list[Following]:
     for changes in approval.rule_changes:
         for name in changes.following:
             twin_ids[name].append(changes.twin_id)
-    listed = [Following(*each) for each in twin_ids.items()]
-    for position, each in enumerate(listed[:_RULES_MAX]):
+    listed = [Following(*rule_and_twins) for rule_and_twins in twin_ids.items()]
+    for position, follower in enumerate(listed[:_RULES_MAX]):
         with suppress_codes(Code.UNKNOWN_RULE):  # the asker may list any name
-            version = rules.version(view, each.name)
-            listed[position] = Following(*each[:2], version, explanation_of(version))
+            version = rules.version(view, follower.name)
+            listed[position] = Following(*follower[:2], version, explanation_of(version))
     return listed
 
 
 def add_following(listed: list[Following], *, names_twins: bool = True) -> None:
     """Adds the terms of each rule that comes with a twin."""
-    for each in listed[:_RULES_MAX]:
+    for followed_rule in listed[:_RULES_MAX]:
         with elements.line():
-            rule_terms.link(each.name, "value")
-            elements.text(f" stays with {some(each.twin_ids) if names_twins else 'it'}. ")
-            if each.version is None:
+            rule_terms.link(followed_rule.name, "value")
+            elements.text(f" stays with {some(followed_rule.twin_ids) if names_twins else 'it'}. ")
+            if followed_rule.version is None:
                 elements.text("The ledger has no such rule.", "attention")
             else:
-                elements.text(rule_terms.gist(each.version, each.explanation))
+                elements.text(rule_terms.gist(followed_rule.version, followed_rule.explanation))
     if len(listed) > _RULES_MAX:
         more = plural(len(listed) - _RULES_MAX, "more rule")
         elements.line(f"It lists {more}, which its exact changes name.", "attention")
@@ -66,10 +66,10 @@ def add_following(listed: list[Following], *, names_twins: bool = True) -> None:
 
 def add_texts(listed: list[Following]) -> None:
     """Adds those rules whole."""
-    for each in listed:
-        if each.version:
-            elements.line(f"{each.name} comes with {some(each.twin_ids)}", "name")
-            rule_terms.text_and_sentences(each.version, each.explanation)
+    for followed_rule in listed:
+        if followed_rule.version:
+            elements.line(f"{followed_rule.name} comes with {some(followed_rule.twin_ids)}", "name")
+            rule_terms.text_and_sentences(followed_rule.version, followed_rule.explanation)
 
 
 def headline(view: View, approval: ApprovalDetail) -> str:
@@ -81,7 +81,7 @@ def headline(view: View, approval: ApprovalDetail) -> str:
     transfers = [operation.transfer_twin for operation in approval.operations]
     new_owners = {transfer.new_owner for transfer in transfers}
     twin_ids = [transfer.twin_id for transfer in transfers]
-    known = {each.twin_id for each in approval.rule_changes if each.known}
+    known = {twin_changes.twin_id for twin_changes in approval.rule_changes if twin_changes.known}
     # Anybody can ask for a transfer, and must not pass for the owner by that.
     twins = [
         find_twin(view.state, TwinId(twin_id)) if twin_id in known else None for twin_id in twin_ids
@@ -120,7 +120,10 @@ def rule_changes(approval: ApprovalDetail) -> list[wording.Row]:
         if not changes.known:
             texts.append(f"Which rules would end or begin for {changes.twin_id} is hidden.")
         for verb, ids in (("no longer bind", changes.ending), ("begin to bind", changes.starting)):
-            texts += [f"{rule_terms.name(it)} would {verb} {changes.twin_id}." for it in ids]
+            texts += [
+                f"{rule_terms.name(version_id)} would {verb} {changes.twin_id}."
+                for version_id in ids
+            ]
     return [*map(wording.Row, texts)]
 
 

@@ -64,7 +64,9 @@ async def show_approvals(visit: Visit) -> None:
         )
         return page.items, page.next
 
-    await visit.show(Region("approvals", lambda: visit.ask(load), lambda each: _list(visit, *each)))
+    await visit.show(
+        Region("approvals", lambda: visit.ask(load), lambda listed: _list(visit, *listed))
+    )
 
 
 def _list(visit: Visit, approvals: tuple[ApprovalSummary, ...], cursor: str | None) -> None:
@@ -150,7 +152,7 @@ async def show_approval(visit: Visit) -> None:
         return approval, following, await offers.condition_of(visit, approval)
 
     answer = await load()
-    region = Region("the approval", load, lambda each: _page(visit, *each))
+    region = Region("the approval", load, lambda loaded: _page(visit, *loaded))
     region.draw(answer)
     visit.follow(region.keep_up)
 

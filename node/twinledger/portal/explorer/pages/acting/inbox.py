@@ -73,7 +73,7 @@ def _items(view: View) -> _Items:
     offered = [version(view, name) for name, _ in keys.offers]
     asked = [_asked(view, queries.get(view, number)) for number in keys.approvals]
     return _Items(
-        sorted(asked, key=lambda each: each.approval.expires_at_us),
+        sorted(asked, key=lambda request: request.approval.expires_at_us),
         [consortium.proposal(view, number) for number in keys.proposals],
         [(rule_version, rules.explanation_of(rule_version)) for rule_version in offered],
         alarms.of_groups(view, keys.alarms),
@@ -92,7 +92,7 @@ def _asked(view: View, approval: ApprovalDetail) -> _Asked:
 
 async def _load(visit: Visit) -> _Items:
     items = await visit.ask(_items)
-    moving = [n for n, each in enumerate(items.asked) if moves_in(each.approval.operations)]
+    moving = [n for n, request in enumerate(items.asked) if moves_in(request.approval.operations)]
     for position in moving[:_INSPECTED_MAX]:
         condition = await offers.condition_of(visit, items.asked[position].approval)
         items.asked[position] = items.asked[position]._replace(condition=condition)
@@ -105,7 +105,7 @@ async def show(visit: Visit) -> None:
     heading = frame.heading("Inbox", subtitle)
     with heading.actions:
         elements.link("Take over an item", scan.PATH, "button")
-    await visit.show(Region("the inbox", lambda: _load(visit), lambda each: _draw(visit, each)))
+    await visit.show(Region("the inbox", lambda: _load(visit), lambda items: _draw(visit, items)))
 
 
 def _draw(visit: Visit, items: _Items) -> None:

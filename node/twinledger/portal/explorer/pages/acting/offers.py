@@ -131,10 +131,10 @@ def _alarms(condition: Condition) -> None:
         elements.line("No open alarm." if is_sure else "No open alarm that you can see.", "name")
     else:
         with Tag("div", "alarm failed stack close", role="status"):
-            for twin, it in marks:
+            for twin, offered_mark in marks:
                 model = condition.models[twin.model]
                 owner = f" of {twin.twin_id}" * is_many
-                text = f"{capital(model.name(it.key))}{owner}: {model.value(it.key, it.value)}"
+                text = f"{capital(model.name(offered_mark.key))}{owner}: {model.value(offered_mark.key, offered_mark.value)}"
                 elements.line(text, "name")
             for twin, offered_alarm in alarms[:_ALARMS_UNFOLDED]:
                 _alarm(condition, twin, offered_alarm, names_twin=is_many)

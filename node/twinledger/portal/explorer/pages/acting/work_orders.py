@@ -102,7 +102,7 @@ def endings(model: Vocabulary) -> dict[str, str]:
     if shape is None or not shape.choices:
         return {_ENDINGS[0]: _ENDINGS[0]}
     others = [(str(value), words) for words, value in shape.choices if value != OPEN]
-    return dict(sorted(others, key=lambda each: each[0].casefold() not in _ENDINGS))
+    return dict(sorted(others, key=lambda choice: choice[0].casefold() not in _ENDINGS))
 
 
 async def _open_form(visit: Visit, order: Order) -> None:
