@@ -356,7 +356,7 @@ class Scale(NamedTuple):
 def _cross(old: OldValue, height: float, scale: Scale, *, is_late: bool, named: bool) -> object:
     drawn = scale.pinned(height)
     label = {"show": named or drawn != height, "position": "left" if is_late else "right"}
-    text = old.label + _OFF_SCALE * (drawn != height)
+    text = old.label if drawn == height else old.label + _OFF_SCALE
     cross = {"value": [old.time_us / 1000, drawn, old.tip, text], "label": label}
     arrow = {"symbol": "triangle", "symbolRotate": 0 if drawn < height else 180}
     return cross if drawn == height else cross | arrow
@@ -396,7 +396,7 @@ def _limit(steps: Sequence[LimitStep], scale: Scale, span_us: tuple[int, int]) -
         times_us = max(time_us, span_us[0]), min(end_us, span_us[1])
         if times_us[0] <= times_us[1]:
             drawn = None if number is None else scale.pinned(_bounded(number))
-            text = label + _OFF_SCALE * (drawn != number)
+            text = label if drawn == number else label + _OFF_SCALE
             data += [{"value": [end_time_us / 1000, drawn, "", text]} for end_time_us in times_us]
             end = end if number is None else data[-1]
     end["label"] = {"show": True}

@@ -139,7 +139,8 @@ def headline(twin: Described) -> str:
     ]
     parts += [_REPORTS[condition.report.kind]] if condition.report else []
     if names := [words.relationship(alarm.newest.name) for alarm in condition.alarms]:
-        parts.append(f"Alarm: {', '.join(names)}{' and more' * condition.has_more}")
+        more = " and more" if condition.has_more else ""
+        parts.append(f"Alarm: {', '.join(names)}{more}")
     return " · ".join(map(capital, parts)) or _CALM[condition.calm][0]
 
 
@@ -150,8 +151,10 @@ def cause(alarm: RaisedAlarm, trigger: Trigger) -> str:
         return f"{words.without_versions(alarm.explanation)} Since {words.moment(alarm.time_us)}."
     text = why or words.relationship(alarm.name)
     if spell := alarm.episode:
-        in_total = " in total" * (spell.is_sum or alarm.kind is Kind.TOTAL)
-        text += f" for {alarm_sentences.length(spell.held_us)}{in_total}" * bool(spell.held_us)
+        if spell.held_us:
+            text += f" for {alarm_sentences.length(spell.held_us)}"
+            if spell.is_sum or alarm.kind is Kind.TOTAL:
+                text += " in total"
         text += f" {'since' if alarm.holds else 'from'} {words.moment(spell.start_us)}"
         if spell.peak is not None and is_one_value:
             text += f", at worst {words.value(spell.peak, spell.unit)}"
@@ -160,8 +163,10 @@ def cause(alarm: RaisedAlarm, trigger: Trigger) -> str:
         text += f" on {words.moment(alarm.time_us)}"
     if alarm.holds and alarm.state is AlarmState.OPEN:
         return f"Still going on: {text}{status(alarm, 'still holds')}."
-    refuted = " As corrected, that is too little for its rule." * _is_corrected_away(alarm, trigger)
-    return f"{capital(text)}{status(alarm)}.{refuted}"
+    sentence = f"{capital(text)}{status(alarm)}."
+    if _is_corrected_away(alarm, trigger):
+        sentence += " As corrected, that is too little for its rule."
+    return sentence
 
 
 def _is_corrected_away(alarm: RaisedAlarm, trigger: Trigger) -> bool:
@@ -226,7 +231,7 @@ def next_step(twin: Described) -> str:
         return f"have {member} check it now."
     if condition.report:
         return f"ask {member} where it is."
-    steps = ["close the alarm"] * bool(alarms)
+    steps = ["close the alarm"] if alarms else []
     steps += [f"change {twin.model.name(first_mark.key)}" for first_mark in condition.marks[:1]]
     return f"inspect it; if it is in order, {' and '.join(steps)}." if steps else ""
 
@@ -262,7 +267,7 @@ def banner(twin: Described) -> None:
     """Adds the top of a twin's page. The caller adds its open alarms."""
     calm = twin.condition.calm
     Tag("h2", "state", headline(twin), data_state=_state(twin))
-    advice = [_CALM[calm][1]] * (not twin.condition.is_troubled or calm is Calm.HIDDEN)
+    advice = [_CALM[calm][1]] if not twin.condition.is_troubled or calm is Calm.HIDDEN else []
     elements.line(" ".join([*causes(twin, of_alarms=False), *advice, holder(twin)]))
     if step := next_step(twin):
         elements.line(f"Next: {step}", "name")

@@ -113,14 +113,20 @@ def episodes_caption(page: Page[Spell]) -> str:
         )
     if not spells:
         return "no episode"
-    text = "the last " * bool(page.next) + plural(len(spells), "episode")
+    text = plural(len(spells), "episode")
+    if page.next:
+        text = f"the last {text}"
     if held_us := sum(spell.held_us for spell in spells):
-        text += f", {sentences.length(held_us)}" + " in all" * (len(spells) > 1)
+        text += f", {sentences.length(held_us)}"
+        if len(spells) > 1:
+            text += " in all"
     if brief := sum(spell.is_too_short for spell in spells):
         text += (
             f" ({brief:,} too short for the rule)" if spells[1:] else " (too short for the rule)"
         )
-    return text + "; not all of this time was checked" * bool(reasons or page.warnings)
+    if reasons or page.warnings:
+        text += "; not all of this time was checked"
+    return text
 
 
 def corrections_caption(plot: Plot, model: Vocabulary) -> str:

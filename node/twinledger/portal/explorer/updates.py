@@ -89,12 +89,14 @@ def _described(view: View, entry: HistoryEntry) -> Update:
     update, operation = entry.update, entry.update.operation
     readings = _readings(update)
     named = [update.twin_id, operation.relate.target_id, operation.unrelate.target_id]
-    of_update = view, update.twin_id, update.version, _CHANGES_LISTED
+    twin_id, version = update.twin_id, update.version
     corrects = corrected = Changes()
     if update.kind == "correct_samples":
-        corrects = Changes(*corrections.made_by(*of_update))
+        corrects = Changes(*corrections.made_by(view, twin_id, version, _CHANGES_LISTED))
     if readings or corrects.total:
-        corrected = Changes(*corrections.of_values_written_by(*of_update))
+        corrected = Changes(
+            *corrections.of_values_written_by(view, twin_id, version, _CHANGES_LISTED)
+        )
     return Update(
         entry,
         vocabulary.of_model(view, history.model_at(view, update.twin_id, version=update.version)),

@@ -102,7 +102,9 @@ def render(edition: Edition, languages: tuple[str, ...]) -> str:
     condition = _condition(edition, words, is_troubled=is_troubled)
     blocks = _header(edition, words), condition, values if words.twin.values else None
     own = _element("div", *blocks, data_twin=twin_id)
-    marks = "Possibly out of date: " * edition.is_stale + "Needs attention: " * is_troubled
+    marks = "Possibly out of date: " if edition.is_stale else ""
+    if is_troubled:
+        marks += "Needs attention: "
     return _whole(
         marks + words.headline(),
         _staleness(edition),

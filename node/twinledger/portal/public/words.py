@@ -68,7 +68,8 @@ class Text(NamedTuple):
     has_decimal_comma: bool = False
 
     def __str__(self) -> str:
-        return ABOUT * self.is_rounded + (f"{self.text} {self.unit}" if self.unit else self.text)
+        text = f"{self.text} {self.unit}" if self.unit else self.text
+        return ABOUT + text if self.is_rounded else text
 
 
 def languages_of(accept_language: str) -> tuple[str, ...]:

@@ -127,8 +127,11 @@ class StoredCursor:
     def span(self, number: int | None) -> Span | None:
         """Returns what is left of an entry or, without a number, of the chain."""
         if number is None:
-            rest = (self.split, self.noticed_height, self.gap)
-            return Span(self.position, None, *rest, early=self.early) if self.position else None
+            if not self.position:
+                return None
+            return Span(
+                self.position, None, self.split, self.noticed_height, self.gap, early=self.early
+            )
         entry = self.entry(number)
         return entry.span if entry else None
 

@@ -221,7 +221,8 @@ def _as_it_was(hook: Hook, debt: Debt | None) -> Hook:
 def _events(view: View, hook: Hook, span: Span, limit: int) -> tuple[list[_Event], Cursor]:
     """Returns the events of the next transactions, and the last of those."""
     cursor, wanted = span.position.cursor, hook.entry.events
-    kinds = None if Kind.UPDATES in wanted else _ALARM_KINDS * hook.has_alarms
+    alarm_kinds = _ALARM_KINDS if hook.has_alarms else ()
+    kinds = None if Kind.UPDATES in wanted else alarm_kinds
     last = view.scalar(_after(cursor).offset(TRANSACTIONS_EXAMINED).limit(1)) or view.height
     height = min(view.height, last, span.through.height if span.through else last)
     horizon = lost_rights.horizon(replace(view, height=height), cursor, kinds)

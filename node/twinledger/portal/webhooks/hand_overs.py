@@ -88,8 +88,8 @@ def is_announced(view: View, twin_id: str, height: int) -> bool:
         query = query.filter_by(twin_id=twin_id, giver=view.reader.member)
         if (last := view.row(query.order_by(_ENTRY.number.desc()).limit(1))) is None:
             return -1
-        ends = Cursor(last.height - 1, 0), Cursor(*last)
-        own = between(view, *ends, _UPDATES.twin_id == twin_id, _UPDATES.height == last.height)
+        start, end = Cursor(last.height - 1, 0), Cursor(*last)
+        own = between(view, start, end, _UPDATES.twin_id == twin_id, _UPDATES.height == last.height)
         return (
             last.height
             if any(_may_hide(view, passage) and _was_shown(view, passage) for passage in own)

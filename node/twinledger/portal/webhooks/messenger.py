@@ -281,19 +281,28 @@ def _cut(digest: _Digest, view: View) -> None:
 def _note(digest: _Digest, url: str) -> Note:
     twins = [*digest.twins]
     is_one_twin = len(twins) == 1 and not digest.is_cut
-    link = f"{url}/alarms" + f"?{urlencode({'twin': twins[0]})}" * is_one_twin
+    link = f"{url}/alarms"
+    if is_one_twin:
+        link += f"?{urlencode({'twin': twins[0]})}"
     if digest.count == 1 and digest.first:
         turn, alarm = digest.first
-        heading = _HEADINGS[turn] + ", already closed," * (alarm.state is AlarmState.CLOSED)
+        heading = _HEADINGS[turn]
+        if alarm.state is AlarmState.CLOSED:
+            heading += ", already closed,"
         subject = f"{heading} on {alarm.twin_id}: {alarm.name}"
         return Note.of(subject, f"{heading} on {alarm.summary}", link)
     raised = digest.raised.total()
     taken_back = digest.taken_back
-    counts = [plural(raised, "new alarm")] * bool(raised)
-    counts += [f"{plural(taken_back, 'alarm')} taken back"] * bool(taken_back)
-    subject = "At least " * digest.is_cut + " and ".join(counts)
+    counts = []
+    if raised:
+        counts.append(plural(raised, "new alarm"))
+    if taken_back:
+        counts.append(f"{plural(taken_back, 'alarm')} taken back")
+    subject = " and ".join(counts)
+    if digest.is_cut:
+        subject = f"At least {subject}"
     names = [f"{name} ({count:,})" for name, count in digest.raised.most_common()]
-    details = f": {first_few(names, _NAMED_MAX)}" * bool(names)
+    details = f": {first_few(names, _NAMED_MAX)}" if names else ""
     sentence = f"{subject} on {first_few(twins, _NAMED_MAX)}{details}."
     where = twins[0] if is_one_twin else plural(len(twins), "twin")
     return Note.of(f"{subject} on {where}", sentence, link)

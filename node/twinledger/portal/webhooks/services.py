@@ -145,14 +145,16 @@ class _Witness(logging.Handler):
             self.failure = Failure(f"refused a recipient with {max(error.recipients.values())[0]}")
         elif isinstance(error, smtplib.SMTPResponseException):
             is_login = isinstance(error, smtplib.SMTPAuthenticationError)
-            self.failure = Failure(f"answered {error.smtp_code}{' to the login' * is_login}")
+            remark = " to the login" if is_login else ""
+            self.failure = Failure(f"answered {error.smtp_code}{remark}")
         elif isinstance(error, smtplib.SMTPNotSupportedError):
             self.failure = Failure("does not offer STARTTLS or a login, which its address asks for")
         elif error:
             self.failure = Failure(f"cannot be reached: {cause_of(error)}")
         elif status := re.fullmatch(r"Failed to send.*error=(\d{3})\.", text):
-            remark = ", a redirect, which is not followed" * status[1].startswith("3")
-            self.failure = Failure(f"answered {status[1]}{remark}", status=int(status[1]))
+            digits = status[1]
+            remark = ", a redirect, which is not followed" if digits.startswith("3") else ""
+            self.failure = Failure(f"answered {digits}{remark}", status=int(digits))
 
 
 def send(url: str, recipients: Sequence[str], subject: str, sentence: str, link: str) -> Outcome:

@@ -210,7 +210,7 @@ class BlindRules:
         if find_default(state, self._member, self._model_of(version)):
             yield from own
         sort, _, scope = self._definition(version).scope.partition("/")
-        twins = [*self._twins([scope] * (sort == "twin"))]
+        twins = list(self._twins([scope])) if sort == "twin" else []
         if related or (own and sort != "twin"):
             twins += self._listed(PRIVATE_TWINS)
             twins += self._listed(TWINS) if state.keys_after(PRIVATE_MODELS, b"", 1) else ()

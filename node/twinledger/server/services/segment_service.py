@@ -86,9 +86,11 @@ class SegmentService:
         """Returns the times that some legs would give to the wrong former owner."""
         await self.holdings.fresh()
         caller.recheck()
-        asker = write_terms_pb2.GetWriteTermsRequest(), caller.record, caller.now_us()
+        no_series = write_terms_pb2.GetWriteTermsRequest()
+        record, now_us = caller.record, caller.now_us()
         return await self.holdings.check(
-            caller.sender, lambda reader: OpenLegs(WriteTerms(reader, *asker)).answer(request)
+            caller.sender,
+            lambda reader: OpenLegs(WriteTerms(reader, no_series, record, now_us)).answer(request),
         )
 
     @rpc(Audience.PER_CALLER, CHUNK_BYTES + FIELDS)

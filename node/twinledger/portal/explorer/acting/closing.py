@@ -82,10 +82,8 @@ def _owner_if_open(view: View, alarm: RaisedAlarm) -> tuple[str, int]:
 async def _confirm(
     visit: Visit, alarm: RaisedAlarm, note: str, field: FileField, readers: list[str]
 ) -> None:
-
-    closing = alarm.twin_id, alarm.name, alarm.version, note
     seen_at = None if alarm.seen_at_us is None else Timestamp(alarm.seen_at_us)
-    action = agreements.close_alarm(*closing, seen_at)
+    action = agreements.close_alarm(alarm.twin_id, alarm.name, alarm.version, note, seen_at)
     details = None
     if photo := await field.read():
         if photo.media_type not in PICTURES or not photo.content:
@@ -97,7 +95,11 @@ async def _confirm(
             name=f"alarm-{alarm.version}.{photo.media_type.partition('/')[2]}",
             media_type=photo.media_type,
             readers=[f"member:{reader}" for reader in readers],
-            then=[operations.close_alarm(*closing, seen_at=seen_at)],
+            then=[
+                operations.close_alarm(
+                    alarm.twin_id, alarm.name, alarm.version, note, seen_at=seen_at
+                )
+            ],
         )
         details = partial(preview, photo)
     title = f"Close the alarm {alarm.name} of {alarm.twin_id}?"

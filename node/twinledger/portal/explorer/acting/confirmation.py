@@ -88,8 +88,10 @@ async def confirm(
         covered: The codes of the findings that `details` states in its own words.
     """
     dialog = Dialog(visit.confirmation, title)
-    terms = title, verb, then, details, within, samples, is_private, folded, covered
-    await _Confirmation(visit, dialog, *terms).prepare(action)
+    confirmation = _Confirmation(
+        visit, dialog, title, verb, then, details, within, samples, is_private, folded, covered
+    )
+    await confirmation.prepare(action)
 
 
 @dataclass(slots=True)

@@ -44,7 +44,8 @@ def gist(version: RuleVersion, explanation: tuple[str, ...]) -> str:
         sentences.append(f"Ending it{protected} needs {parties}'s consent.")
     else:
         sentences.append("You can end it alone.")
-    sentences += ["While it applies, you cannot block its changes."] * version.writes_without_grant
+    if version.writes_without_grant:
+        sentences.append("While it applies, you cannot block its changes.")
     return " ".join(sentences)
 
 
@@ -89,7 +90,8 @@ def accept_button(visit: Visit, version: RuleVersion, explanation: tuple[str, ..
         twins = version.twin_id or "one twin"
         if version.model is not None:
             twins = f"every {words.model(version.model)} of your company"
-            twins += ", with subtypes" * version.subtypes
+            if version.subtypes:
+                twins += ", with subtypes"
         elements.line(f"It binds {twins}, in place of any earlier form of this rule.")
         if version.follows:
             elements.line("It stays with a twin that gets a new owner.")

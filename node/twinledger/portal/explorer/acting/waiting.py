@@ -44,7 +44,8 @@ class Waiting(NamedTuple):
     @property
     def count_text(self) -> str:
         """`3`, or `20+` if there may be more; empty if nothing waits."""
-        return f"{self.total or ''}{'+' * bool(self.incomplete - {'offers'})}"
+        plus = "+" if self.incomplete - {"offers"} else ""
+        return f"{self.total or ''}{plus}"
 
 
 def find(view: View) -> Waiting:

@@ -62,8 +62,9 @@ async def open_form(visit: Visit, twin_id: str, giver: str) -> None:
             raise inputs.missing("choose who takes it")
         note = forms.one_line(fields.get("reason", ""))
         with_parts = fields.get("parts") == "with"
-        terms = _time(time, fields), note, with_parts if parts else None
-        request = HandOverRequest(twin_id, receiver, *terms)
+        request = HandOverRequest(
+            twin_id, receiver, _time(time, fields), note, with_parts if parts else None
+        )
         if upload := await photo.read():
             await _attach_first(visit, request, upload, {owner, giver, receiver})
         else:

@@ -107,9 +107,8 @@ def _add_answers(
             is_set = answer is kept if kept else not index and answer.is_mere_blank
             radio = Tag("input", type="radio", name=f"answer-{name}", value=index, form=form)
             radio.set(defaultChecked=is_set)
-            elements.text(
-                in_words(answer.label) + " (recommended)" * (answer.is_safe and not index)
-            )
+            remark = " (recommended)" if answer.is_safe and not index else ""
+            elements.text(in_words(answer.label) + remark)
         if answer.blank and not answer.is_mere_blank:
             elements.field(
                 answer.blank.capitalize(), f"blank-{name}-{index}", autocomplete="off", form=form

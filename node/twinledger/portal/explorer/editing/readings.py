@@ -103,8 +103,16 @@ async def _open_form(
             raise inputs.missing("enter the right value, or withdraw the reading")
         if not (reason := forms.one_line(fields.get("reason", ""))):
             raise inputs.missing("give a reason")
-        reading = twin_id, key.partition("/")[2], Timestamp(sample.time_us), value
-        action = actions.correct(*reading, reason=reason, old=sample.value, withdrawn=is_withdrawn)
+        _, _, series = key.partition("/")
+        action = actions.correct(
+            twin_id,
+            series,
+            Timestamp(sample.time_us),
+            value,
+            reason=reason,
+            old=sample.value,
+            withdrawn=is_withdrawn,
+        )
         consent = Consent(public=is_exception, allow_commands=fields.get(_ALLOW) == "yes")
         action = replace(action, consent=consent)
         verb = "Withdraw" if is_withdrawn else "Correct"

@@ -224,5 +224,5 @@ def latest(visit: Visit, version: RuleVersion, firing: ExplainedFiring | None) -
         elements.text("only rejects" if guards else "no firing yet", "quiet")
         return
     is_trouble = firing.failed and not firing.left_to_mirror
-    with elements.text(f"{_verb(firing)} ", "attention" * is_trouble):
+    with elements.text(f"{_verb(firing)} ", "attention" if is_trouble else ""):
         visit.age(firing.time_us)

@@ -178,7 +178,9 @@ class _MapPage:
         self._canvas.flag(
             troubled=twin_ids, unknown=[description.condition.twin_id for description in unknown]
         )
-        count = "More than " * has_more + plural(len(twin_ids), "twin")
+        count = plural(len(twin_ids), "twin")
+        if has_more:
+            count = f"More than {count}"
         verb = "needs" if len(twin_ids) == 1 else "need"
         Tag("h2", text=f"{count} {verb} attention now" if twin_ids else "No alarm that you may see")
         self._list(listed)

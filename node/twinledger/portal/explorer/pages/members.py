@@ -212,7 +212,7 @@ async def show_proposals(visit: Visit) -> None:
                         elements.line(f"“{shortened(proposal.reason, _REASON_MAX)}”", "note exact")
                     until = f"; open until {words.moment(proposal.expires_at_us)}"
                     by = f"By {words.authors([proposal.proposer])}; {votes_text(proposal)}"
-                    elements.note(by + until * (detail.status == "open"))
+                    elements.note(by + until if detail.status == "open" else by)
                 _status(detail)
     sentences.more(visit, page.next, "Older", "Newest")
 

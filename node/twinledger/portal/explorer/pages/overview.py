@@ -36,7 +36,8 @@ def _attention(view: View) -> _Attention:
 
 
 def _counts(view: View, progress: Progress) -> tuple[overview.Overview, str]:
-    return overview.overview(view, progress), "public " * view.has_private_series + "reading"
+    counts = overview.overview(view, progress)
+    return counts, "public reading" if view.has_private_series else "reading"
 
 
 def _recent(view: View) -> list[updates.Update]:
@@ -66,8 +67,11 @@ async def show(visit: Visit) -> None:
 def _headline(troubled: Troubled, outlook: silent_twins.Outlook) -> tuple[str, str]:
     """Returns the first words of the page, and the state that they stand for."""
     if twin_ids := troubled.twin_ids:
-        count = f"{'At least ' * troubled.has_more}{plural(len(twin_ids), 'twin')}"
-        return f"{count} need{'s' * (len(twin_ids) == 1)} attention", "trouble"
+        count = plural(len(twin_ids), "twin")
+        if troubled.has_more:
+            count = f"At least {count}"
+        verb = "needs" if len(twin_ids) == 1 else "need"
+        return f"{count} {verb} attention", "trouble"
     cases = (
         (not outlook.has_twins, "There are no twins that you may read", "empty"),
         (outlook.silent, "No open alarm, but some readings are missing", "stale"),
@@ -107,7 +111,8 @@ def _silent(twin_ids: list[str]) -> None:
     with elements.line(classes="entry"), elements.line():
         elements.Tag("span", "state", "No recent readings from ", data_state="stale")
         elements.twin_links(twin_ids[:_SILENT_NAMED])
-        elements.text(f"{' and others' * bool(twin_ids[_SILENT_NAMED:])}. Next: check the devices.")
+        others = " and others" if len(twin_ids) > _SILENT_NAMED else ""
+        elements.text(f"{others}. Next: check the devices.")
 
 
 def _figures(answer: tuple[overview.Overview, str]) -> None:

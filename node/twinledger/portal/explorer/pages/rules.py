@@ -138,7 +138,7 @@ def _standing(version: RuleVersion) -> str:
 def _scope(version: RuleVersion, subjects: _Subjects) -> None:
     if version.model is not None:
         elements.model_link(f"every {subjects.kinds[version.model]}", version.model)
-        elements.text(", with subtypes and later versions" * version.subtypes)
+        elements.text(", with subtypes and later versions" if version.subtypes else "")
     elif version.twin_id:
         elements.twin_link(version.twin_id, retired=version.twin_id in subjects.retired)
     else:

@@ -238,7 +238,8 @@ class _TwinPage:
         """Shows everything at the slider's time."""
         self._older = None
         is_past = self._slider.at_us is not None
-        self._remark.write("The condition above is that of now. Below is the past." * is_past)
+        remark = "The condition above is that of now. Below is the past." if is_past else ""
+        self._remark.write(remark)
         await self._toolbar.reload()
         await self._values.reload()
         for chart in self._charts:

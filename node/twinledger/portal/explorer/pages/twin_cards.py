@@ -101,7 +101,8 @@ def _value_row(
     private = next((series for series in twin.private_series if series.key == key), None)
     with cell():
         has_link = words.has_chart(value.value) and key not in charted
-        _name(model, key, visit.address(chart=key) * has_link, is_private=private is not None)
+        chart_address = visit.address(chart=key) if has_link else ""
+        _name(model, key, chart_address, is_private=private is not None)
     with cell(), _beside_button(add_button, key):
         _value(model, key, value.value, value.unit)
         wanted = desired.get(value.path) if key.startswith("reported/") else None
@@ -191,7 +192,7 @@ def _clocks(origin: Origin, sampled_us: int | None = None, credit: str = "by ") 
         is_late = stated_us is not None and origin.block_time_us - stated_us > LATE_US
         when = recorded if stated_us is None else words.moment(stated_us)
         elements.link(when, f"/blocks/{origin.height}", "subtle", title=recorded)
-        elements.authors(f", {credit}", origin.authors, f", {recorded}" * is_late)
+        elements.authors(f", {credit}", origin.authors, f", {recorded}" if is_late else "")
 
 
 def commands(visit: Visit, twin: TwinDetail, model: Vocabulary) -> None:
@@ -363,5 +364,5 @@ def _rule(rule: AnyRule, model: Vocabulary, owner: str) -> str:
     end = "" if rule.expires_at_us is None else f" until {words.moment(rule.expires_at_us)}"
     subject = say("subject", rule.subject.text)
     is_for_fleet = isinstance(rule, FleetRule)
-    scope = f" That holds for all twins of this kind that {owner} owns." * is_for_fleet
+    scope = f" That holds for all twins of this kind that {owner} owns." if is_for_fleet else ""
     return f"{capital(subject)} {may} {rights} {part}{end}.{scope}"

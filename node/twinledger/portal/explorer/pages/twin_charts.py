@@ -255,9 +255,8 @@ class ValueChart:
     def _episodes(self, backdrop: Backdrop) -> None:
         with elements.line(classes="note chart-keys"):
             for rule, page in backdrop.episodes.items():
-                with elements.text(
-                    "", "shaded" * any(not spell.not_checked for spell in page.items)
-                ):
+                is_shaded = any(not spell.not_checked for spell in page.items)
+                with elements.text("", "shaded" if is_shaded else ""):
                     elements.link(rule, episodes.address(rule, self._id))
                     elements.text(f": {drawings.episodes_caption(page)}.")
 

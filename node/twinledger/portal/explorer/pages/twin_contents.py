@@ -215,7 +215,7 @@ def notes(visit: Visit, listed: Sequence[Note]) -> None:
     """Adds the card of notes, if there are any."""
     if not listed:
         return
-    with elements.card("Notes", "older ones are under Files" * (len(listed) == _NOTES_MAX)):
+    with elements.card("Notes", "older ones are under Files" if len(listed) == _NOTES_MAX else ""):
         for detail, text in listed:
             with elements.line(classes="entry"):
                 with elements.line(classes="grows"):

@@ -51,9 +51,11 @@ def whereabouts(route: Route, at_us: int | None) -> None:
 
 def caption(route: Route) -> str:
     """Returns how many positions a route has, where it begins, and whether it has gaps."""
-    text = "Some positions are missing, or hidden from you. " * route.has_gaps
+    text = "Some positions are missing, or hidden from you. " if route.has_gaps else ""
     if not route.is_moving:
         return text
     (time_us, point), count = route.fixes[0], plural(len(route.fixes), "position")
     start = f" ({words.position(point)})" if route.source.geographic else ""
-    return f"{'The last ' * route.is_cut}{count} since {words.moment(time_us)}{start}. {text}"
+    if route.is_cut:
+        count = f"The last {count}"
+    return f"{count} since {words.moment(time_us)}{start}. {text}"

@@ -108,13 +108,18 @@ def draw(visit: Visit, table: Table) -> None:
 
 def _count_and_file(table: Table) -> None:
     query, items, (urgent, has_more, _) = table.query, table.page.items, table.troubled
-    count = plural(table.total, "twin") + " or more" * (table.total == _COUNTED_MAX)
+    count = plural(table.total, "twin")
+    if table.total == _COUNTED_MAX:
+        count += " or more"
     if urgent:
-        count += f"; {'at least ' * has_more}{len(urgent):,} in need of attention"
+        at_least = "at least " if has_more else ""
+        count += f"; {at_least}{len(urgent):,} in need of attention"
     # In the ledger's form, which has no commas.
     columns = [*map(escape_path, query.columns)]
-    columns += ["id:name"] * any(twin_name(twin.id) != twin.id for twin in items)
-    columns += [filters.CUSTODIAN] * any(twin.custodian != twin.owner for twin in items)
+    if any(twin_name(twin.id) != twin.id for twin in items):
+        columns.append("id:name")
+    if any(twin.custodian != twin.owner for twin in items):
+        columns.append(filters.CUSTODIAN)
     sort = "id" if query.sort == BY_CONDITION else query.sort
     export = [*query.terms, ("sort", sort), ("format", "csv"), ("columns", ",".join(columns))]
     with elements.note(f"{count}. "):
@@ -172,7 +177,7 @@ def _first_value(
     if key is None:
         return
     with elements.line():
-        elements.text(f"{description.model.name(key)} " * is_named, "quiet")
+        elements.text(f"{description.model.name(key)} " if is_named else "", "quiet")
         if value is None:
             elements.text("private", "quiet")
             return

@@ -124,7 +124,7 @@ def model_and_owner(visit: Visit, choices: Facets, *, is_past: bool = False) -> 
     elif model:
         Tag("input", type="hidden", name="model", value=model)
     owners = {name: name for name in choices.owners}
-    today = " today" * is_past
+    today = " today" if is_past else ""
     custodian = visit.parameter("custodian")
     elements.choice(f"Owner{today}", "owner", {"": "All", **owners, **_kept(owner, owners)}, owner)
     if custodian or (choices.has_custody and not is_past):
@@ -221,7 +221,7 @@ def _columns_form(
 
     async def submit(event: GenericEventArguments) -> None:
         keys, *name = map(str, event.args)
-        columns = keys[:_COLUMNS_TEXT_MAX] or "," * query.has_columns
+        columns = keys[:_COLUMNS_TEXT_MAX] or ("," if query.has_columns else "")
         if columns.count(",") >= COLUMNS_MAX:
             ui.notify(f"Tick at most {COLUMNS_MAX} columns.")
         elif name:

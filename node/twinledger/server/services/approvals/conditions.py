@@ -152,7 +152,9 @@ class _Alarms:
     @property
     def kinds(self) -> tuple[EventKind, ...]:
         """The events whose operations are still worth decoding."""
-        return _ALARM_KINDS + _SAMPLE_KINDS * (bool(self.timed) and not self.may_lack_some)
+        if self.timed and not self.may_lack_some:
+            return _ALARM_KINDS + _SAMPLE_KINDS
+        return _ALARM_KINDS
 
     def add_samples(self, operation: Operation) -> None:
         """Takes a recording or a correction that is older than all so far."""

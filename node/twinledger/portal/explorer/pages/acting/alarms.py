@@ -168,7 +168,7 @@ def _list(visit: Visit, where: AlarmFilter, listed: Listed) -> None:
     with elements.card(classes="inbox"):
         if not listed.groups:
             kind = title.lower()
-            matching = " meets this filter" * _is_filtered(where)
+            matching = " meets this filter" if _is_filtered(where) else ""
             elements.empty(f"No {kind} alarm that you may read{matching}.")
         entries(visit, listed, names_twin=True)
     sentences.more(visit, listed.cursor, "Older", "Newest")
@@ -222,14 +222,15 @@ def _episode(alarm: RaisedAlarm, trigger: Trigger) -> None:
     if alarm.episode and not alarm.explanation:
         elements.line(conditions.cause(alarm, trigger))
     else:
-        why = f"{trigger.text}, " * bool(trigger.text)
+        why = f"{trigger.text}, " if trigger.text else ""
         elements.line(capital(f"{why}on {words.moment(alarm.time_us)}{conditions.status(alarm)}."))
 
 
 def _holders(alarm: RaisedAlarm, present: str | None, *, names_present: bool) -> None:
     is_unmoved = {custodian.member for custodian in alarm.custodians} == {present}
     then = "" if is_unmoved else capital(alarm_sentences.custody(alarm))
-    now = f"{capital(present or '')} {'had it then, and ' * is_unmoved}has it now."
+    verbs = "had it then, and has it now" if is_unmoved else "has it now"
+    now = f"{capital(present or '')} {verbs}."
     now *= bool(present and names_present)
     if then or now:
         elements.line(f"{then} {now}".strip())

@@ -167,12 +167,25 @@ async def _approve(
     action = agreements.approve(
         visit.mirror, approval.number, approval.hash, seen=seen, reservation=reservation
     )
-    covered = ["RULE_FOLLOWS"] * bool(listed) + ["ALARM_OPEN"] * bool(condition)
-    covered += ["RULE_NEEDS_GRANTS"] * is_offer  # about future twins; these get their own warning
+    covered = _covered_findings(listed, condition, is_offer=is_offer)
     question, verb = (title, "Accept") if is_offer else ("Approve this request?", "Approve")
     await confirm(
         visit, question, action, verb=verb, details=details, folded=folded, covered=covered
     )
+
+
+def _covered_findings(
+    rules: list[Following], condition: Condition | None, *, is_offer: bool
+) -> list[str]:
+    """Returns the codes of the findings that the confirmation states in its own words."""
+    codes = []
+    if rules:
+        codes.append("RULE_FOLLOWS")
+    if condition:
+        codes.append("ALARM_OPEN")
+    if is_offer:
+        codes.append("RULE_NEEDS_GRANTS")  # about future twins; these get their own warning
+    return codes
 
 
 def _reserve(visit: Visit, approval: ApprovalDetail, condition: Condition) -> None:

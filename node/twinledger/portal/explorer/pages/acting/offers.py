@@ -133,8 +133,9 @@ def _alarms(condition: Condition) -> None:
         with Tag("div", "alarm failed stack close", role="status"):
             for twin, offered_mark in marks:
                 model = condition.models[twin.model]
-                owner = f" of {twin.twin_id}" * is_many
-                text = f"{capital(model.name(offered_mark.key))}{owner}: {model.value(offered_mark.key, offered_mark.value)}"
+                owner = f" of {twin.twin_id}" if is_many else ""
+                label = capital(model.name(offered_mark.key))
+                text = f"{label}{owner}: {model.value(offered_mark.key, offered_mark.value)}"
                 elements.line(text, "name")
             for twin, offered_alarm in alarms[:_ALARMS_UNFOLDED]:
                 _alarm(condition, twin, offered_alarm, names_twin=is_many)
