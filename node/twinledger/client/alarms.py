@@ -32,7 +32,7 @@ class ClosedAlarms:
 
     Attributes:
         through_version: The alarms up to this version of the twin are closed.
-        count: Those that were open until now; at least so many, unless `is_exact`.
+        count: The alarms that were open until now. It is a lower bound, unless `is_exact`.
         is_exact: False if updates that matter were withheld, pruned or too many to read, or if the
             alarms had no event, so that only a mirror knows them.
         still_open: The later alarms of this name that were seen.
@@ -85,7 +85,7 @@ class _Survey:
             self.unread = after
 
     async def read(self, after: int, last: int) -> None:
-        """Notes the updates of some versions, all or none."""
+        """Notes the updates of the versions above `after` up to `last`, all or none."""
         page: list[TwinUpdate] = []
         async with aclosing(self.reads.history(twin_requests.history(self.twin_id, after))) as each:
             async for update in each:
@@ -99,8 +99,15 @@ class _Survey:
             elif update.operation.raise_event.name == self.name:
                 self.times_us[update.version] = update.origin.effective_time_us
             elif closing.name == self.name:
-                when = update.origin.block_time_us, closing.HasField("observed_at_us")
-                self.last = max(self.last, Closing(closing.through_version, update.version, *when))
+                self.last = max(
+                    self.last,
+                    Closing(
+                        closing.through_version,
+                        update.version,
+                        update.origin.block_time_us,
+                        closing.HasField("observed_at_us"),
+                    ),
+                )
 
     @property
     def closed(self) -> int:

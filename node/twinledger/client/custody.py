@@ -266,10 +266,14 @@ async def _parts(
             raise LedgerError(Code.PARTS_UNDECIDED, detail)
         for part, holder in holders.items():
             _check_part(f"{part}, which {container} contains,", holder, first)
-            passage = part, whole.giver, whole.receiver
             changes.append(
                 operations.hand_over(
-                    *passage, at=request.at, container=container, relationship=name
+                    part,
+                    whole.giver,
+                    whole.receiver,
+                    at=request.at,
+                    container=container,
+                    relationship=name,
                 )
             )
             containers.append(part)
@@ -304,9 +308,12 @@ async def _refuse_pending(
     reads = ApprovalReads(writer.session, None)
     # Anybody can ask about any twin, and must not hold it up by that. Nor must a custodian that
     # the owner has reported.
-    givers = {custody.custodian, *[custody.owner] * bool(custody.report)}
-    if custody.report and _own_member(writer) == custody.owner:
+    if not custody.report:
+        givers = {custody.custodian}
+    elif _own_member(writer) == custody.owner:
         givers = {custody.owner}
+    else:
+        givers = {custody.custodian, custody.owner}
     async with aclosing(reads.many(0, open_only=True)) as approvals:
         async for approval in approvals:
             offers = (operation.hand_over for operation in approval.operations)

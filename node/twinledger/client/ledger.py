@@ -584,8 +584,9 @@ class Ledger:
         """
         watched = [watched_id(twin_id) for twin_id in twin_ids]
         if private_series:
-            query = self._session, self._reads, watched, prefix, after
-            updates = series_reads.watch_with_segments(*query)
+            updates = series_reads.watch_with_segments(
+                self._session, self._reads, watched, prefix, after
+            )
         else:
             updates = self._reads.watch(watched, prefix, after)
         return self._opener.updates(updates, is_endless=True)

@@ -80,7 +80,7 @@ class InvalidDocuments(LedgerError):  # noqa: N818 - it is a finding about the d
 
 @frozen
 class AddedModels:
-    """The outcome of `Models.add`. Like the receipt of any write, it is a node's word.
+    """The outcome of `Models.add`. Like the receipt of any write, it is unverified.
 
     Attributes:
         added: The ids of the models that this call registered, each after those that it needs.
@@ -311,7 +311,7 @@ async def parse_documents(
 async def new_models(
     reads: Reads, models: Sequence[Model], timeout_seconds: float | None
 ) -> list[Model]:
-    """Returns those of some models that are not registered, in their order.
+    """Returns the models that are not registered, in their order.
 
     Raises:
         LedgerError: MODEL_EXISTS if an id is registered with other content.
@@ -322,7 +322,7 @@ async def new_models(
 
 
 def _documents(records: Iterable[ModelRecord]) -> tuple[list[dict[str, Any]], list[str]]:
-    """Returns the DTDL of models, and a warning if some were not made from DTDL and differ."""
+    """Returns the DTDL of models, and a warning if any was not made from DTDL and differs."""
     pairs = [(writing.document_of(record.model), record.model) for record in records]
     inexact = [model.id for document, model in pairs if not parser.converts_to(document, model)]
     warning = (

@@ -61,7 +61,7 @@ def check_models(*paths: Path, registered: Iterable[Model] = ()) -> CheckedModel
 
 @checked
 def check_rule(path: Path, *, models: Iterable[Model] = ()) -> "rule_text.Checked":
-    """Checks a rule's file against some models, as `RuleRegistry.check` does against a ledger's.
+    """Checks a rule's file against `models`, as `RuleRegistry.check` does against a ledger's.
 
     A text that names no edition gets the oldest that fits it.
 

@@ -39,7 +39,7 @@ async def units_of(models: TwinModels, twin: Twin) -> dict[str, str]:
 class Parser:
     """Reads texts as the values of one twin.
 
-    Any node's word shows that most values fit as they are. Only the others need a model that can
+    An unverified read shows that most values fit as they are. Only the others need a model that can
     be trusted. A value that fits in no form stays as it is, and the write's plan refuses it.
     """
 

@@ -247,7 +247,7 @@ def models(model_ids: Iterable[str]) -> Question:
 
 @checked
 def parts(wanted: Mapping[TwinName, Iterable[KeyName]], *, at: int | None = None) -> Question:
-    """Asks for twins' records by id, each with the properties and relationships at some keys.
+    """Asks for twins' records by id, each with the properties and relationships at given keys.
 
     The answer omits whatever does not exist or may not be read.
     """
@@ -266,7 +266,7 @@ def updates(twin_id: TwinName, *, after_version: int = 0, page_size: Count = 100
 
 @checked
 def block_transactions(height: int, indexes: Iterable[Count] = ()) -> Question:
-    """Asks for some readable transactions of a block; without indexes, for its header alone."""
+    """Asks for the readable transactions of a block at `indexes`; without any, for its header."""
     return Question("block_transactions", {"height": height, "indexes": sorted(set(indexes))})
 
 
@@ -389,7 +389,7 @@ def _has_height(claim: Any, height: int) -> bool:
 
 def _same_id(claim: Any, twin_id: str) -> bool:
     twins = claim.twins if claim.kind == "parts" else [claim]
-    return [each.id for each in twins] == [twin_id]
+    return [twin.id for twin in twins] == [twin_id]
 
 
 def _anything(_claim: Any, _value: Any) -> bool:
@@ -400,9 +400,9 @@ def _only_requested_parts(claim: Any, twins: Sequence[pb.TwinPart]) -> bool:
     """Returns whether all parts were requested; omitted ones are absent or hidden."""
     requested = {part.twin_id: set(part.keys) for part in twins}
     return all(
-        each.id in requested
-        and {leaf.leaf.key.decode("ascii") for leaf in each.leaves} <= requested[each.id]
-        for each in claim.twins
+        twin.id in requested
+        and {leaf.leaf.key.decode("ascii") for leaf in twin.leaves} <= requested[twin.id]
+        for twin in claim.twins
     )
 
 
@@ -412,7 +412,7 @@ def _same_series(claim: Any, series: str) -> bool:
 
 
 def _one_block(claim: Any, height: int) -> bool:
-    return [_height(each) for each in claim.blocks] == [height]
+    return [_height(block) for block in claim.blocks] == [height]
 
 
 _KINDS: dict[str, tuple[str, ...]] = {

@@ -72,7 +72,7 @@ class AddedRule:
         offered_to: The other members that may accept it; None if it creates no twins, so all may.
         added: False if the rule's newest version was this one already.
         accepted: Whether this client's member has accepted that version, now or earlier.
-        receipt: The receipt, which is a node's word; None if nothing was sent.
+        receipt: The receipt, which is unverified; None if nothing was sent.
     """
 
     id: str

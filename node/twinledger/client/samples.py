@@ -246,7 +246,7 @@ def _from_pairs(pairs: Iterable[Any]) -> Samples:
 
 
 def in_order_of_time(samples: Samples) -> Samples:
-    """Returns samples sorted by time. Those of one time keep their order, as the last counts."""
+    """Returns samples sorted by time. Samples of one time keep their order, as the last counts."""
     times_us, values = samples.times_us, samples.values
     if surely_ascends(times_us) or not any(map(gt, times_us, times_us[1:], strict=False)):
         return samples

@@ -1,4 +1,4 @@
-"""Reads a series, whether it is public, private, or was first the one and then the other.
+"""Reads a series, whether it is public, private, or was public before it became private.
 
 The public part comes first. No series becomes public again, so one that is public afterwards has
 no other part.
@@ -66,8 +66,15 @@ class SeriesReader:
         self, start: Time | None, end: Time | None, as_of: Twin | None = None
     ) -> Samples:
         """Returns the samples of a range: the newest, or those at the height of a twin."""
-        query = self.session, self.reads, self.twin_id, self.series, start, end
-        samples = await recorded_samples.read_samples(*query, as_of.version if as_of else INT_MAX)
+        samples = await recorded_samples.read_samples(
+            self.session,
+            self.reads,
+            self.twin_id,
+            self.series,
+            start,
+            end,
+            as_of.version if as_of else INT_MAX,
+        )
         height = as_of.height if as_of else None
         if private := await self._private(is_empty=not samples, height=height):
             times_us = range(*recorded_samples.bounds(self.session, start, end))
@@ -77,8 +84,9 @@ class SeriesReader:
     async def corrections(self, start: Time | None, end: Time | None) -> list[Correction]:
         """Returns the corrections of a range's samples."""
         times_us = range(*recorded_samples.bounds(self.session, start, end))
-        query = self.reads, self.twin_id, self.series, times_us
-        public = await recorded_samples.corrections_between(*query)
+        public = await recorded_samples.corrections_between(
+            self.reads, self.twin_id, self.series, times_us
+        )
         private = await self._private(is_empty=not public)
         return await private.corrections(public, times_us) if private else public
 
@@ -92,8 +100,9 @@ class SeriesReader:
     async def hours(self, from_us: int, to_us: int) -> AsyncGenerator[Totals]:
         """Yields the totals of each hour."""
         completed = None
-        query = (self.reads, self.twin_id, self.series, from_us, to_us)
-        async for hours in filled_hours.every_hour(*query):
+        async for hours in filled_hours.every_hour(
+            self.reads, self.twin_id, self.series, from_us, to_us
+        ):
             if hours[0].from_us == from_us:
                 private = await self._private(is_empty=not any(totals.count for totals in hours))
                 completed = await private.by_hour(from_us, to_us) if private else None

@@ -54,8 +54,9 @@ class TwinSeries:
 
     @functools.cached_property
     def _corrector(self) -> "functools.partial[corrector_module.SeriesCorrector]":
-        client = self._session, self._writer, self._reads
-        return functools.partial(corrector_module.SeriesCorrector, *client)
+        return functools.partial(
+            corrector_module.SeriesCorrector, self._session, self._writer, self._reads
+        )
 
     def _series(self, twin_id: str, series: str, partial: bool) -> "series_reads.SeriesReader":
         return series_reads.SeriesReader(
@@ -237,8 +238,9 @@ class TwinSeries:
         If a rule may ever have read the series, it needs `ignore_rules`, since alarms are judged
         anew or lost. With `dry_run` it changes nothing.
         """
-        client = self._session, self._writer, self._reads
-        shortener = shortening.Shortener(*client, twin_id, series, keep)
+        shortener = shortening.Shortener(
+            self._session, self._writer, self._reads, twin_id, series, keep
+        )
         with consenting(ignore_rules=ignore_rules):
             return await (shortener.simulate() if dry_run else shortener.apply(Path(copy)))
 
@@ -264,10 +266,17 @@ class TwinSeries:
 
         Make the first one in the main thread, unless the program handles SIGTERM itself.
         """
-        limits = max_samples, max_age_seconds, timeout_seconds
         consent = Consent(allow_commands=allow_commands, ignore_rules=ignore_rules)
-        options = consent, Privacy.of(readers, keep, copies), declared_paths(public)
-        return batcher_module.Batcher(self._session, self._writer, *limits, *options)
+        return batcher_module.Batcher(
+            self._session,
+            self._writer,
+            max_samples,
+            max_age_seconds,
+            timeout_seconds,
+            consent,
+            Privacy.of(readers, keep, copies),
+            declared_paths(public),
+        )
 
     async def samples(
         self,
@@ -281,7 +290,7 @@ class TwinSeries:
         """Returns the samples of a series from one time until before another, in recorded order.
 
         Corrections are applied. Each hour is proven: its samples, their order, and that none is
-        missing. How the samples of different hours interleave is the node's word. All are held in
+        missing. How the samples of different hours interleave is unverified. All are held in
         memory. Private samples follow the public ones, hour by hour; see `Samples.gaps`. With
         `partial`, a segment that no holder sends is such a gap, and not an error.
 
@@ -311,8 +320,9 @@ class TwinSeries:
         Raises:
             LedgerError: as `samples`, but never PRUNED; BAD_REQUEST for other bounds.
         """
-        period = microseconds(start), microseconds(end)
-        return await self._series(twin_id, series, partial).totals(*period, timeout_seconds)
+        return await self._series(twin_id, series, partial).totals(
+            microseconds(start), microseconds(end), timeout_seconds
+        )
 
     async def hourly_totals(
         self, twin_id: TwinName, series: PathName, start: Time, end: Time, *, partial: bool = False

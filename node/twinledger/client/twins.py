@@ -457,8 +457,9 @@ class Twins(TwinSeries):
             detail = "it has no latest value by the devices' time; read its samples instead"
             twin = latest.without_latest(twin, LedgerError(Code.BAD_REQUEST, detail))
         elif twin.private_series:
-            query = self._session, self._reads, twin, timeout_seconds
-            twin = await latest.with_latest(*query, is_past=at is not None)
+            twin = await latest.with_latest(
+                self._session, self._reads, twin, timeout_seconds, is_past=at is not None
+            )
         return await self._opener.twin(twin, timeout_seconds, is_past=device_time or at is not None)
 
     async def diff(
@@ -479,8 +480,9 @@ class Twins(TwinSeries):
             if at is None and not device_time:  # a part that is left out would count as removed
                 twin = await self._reads.complete_twin(twin_id, timeout_seconds)
                 if twin.private_series:
-                    query = self._session, self._reads, twin, timeout_seconds
-                    twin = await latest.with_latest(*query, is_past=False)
+                    twin = await latest.with_latest(
+                        self._session, self._reads, twin, timeout_seconds, is_past=False
+                    )
                 return await self._opener.twin(twin, timeout_seconds, is_past=False)
             return await if_created(
                 self.get(twin_id, at=at, device_time=device_time, timeout_seconds=timeout_seconds)

@@ -54,7 +54,7 @@ _ONLY_ADMINS: Final = (
 async def require_feature(
     session: Session, feature: Feature, timeout_seconds: float | None
 ) -> None:
-    """Raises PROTOCOL_TOO_OLD unless the next block has a feature, by one node's word."""
+    """Raises PROTOCOL_TOO_OLD unless the next block has a feature. The read is unverified."""
     state = await session.read(read_consortium, timeout_seconds)
     feature.require(state.protocol_in_force)
 
@@ -115,8 +115,15 @@ class Asker:
                 number = _number(receipt)
                 time_us = receipt.block_time_us
         asked = transaction[-1].ask_approval
-        terms = tuple(asked.parties), asked.required, time_us + asked.lifetime_us
-        return AskedApproval(number, tuple(asked.operations), *terms, preview, receipt)
+        return AskedApproval(
+            number,
+            tuple(asked.operations),
+            tuple(asked.parties),
+            asked.required,
+            time_us + asked.lifetime_us,
+            preview,
+            receipt,
+        )
 
     async def transaction(
         self, what: WritePlan | Sequence[Operation]

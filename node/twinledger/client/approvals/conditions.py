@@ -34,9 +34,9 @@ def require_no_alarm(
         raise LedgerError(Code.ALARM_UNSEEN, text.removesuffix("."), next_step=advice)
     known = {twin_condition.twin_id: twin_condition for twin_condition in conditions}
     for twin_id in twin_ids:
-        if (it := known.get(twin_id)) is None:
+        if (condition := known.get(twin_id)) is None:
             detail = f"you may not read all of {twin_id}, so it may have open alarms"
-        elif it.has_mirror_alarms or it.unchecked_before_us:
+        elif condition.has_mirror_alarms or condition.unchecked_before_us:
             detail = f"{twin_id} may have alarms that only a mirror knows"
         else:
             continue

@@ -1,4 +1,4 @@
-"""Warns of what others keep: a transfer leaves a twin's policy and its readers as they are."""
+"""Warns that others keep their rights, since a transfer leaves a twin's policy and readers."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -18,7 +18,7 @@ _TWINS_MAX: Final = 20
 
 
 async def kept_policy_warnings(session: Session, operations: Sequence[Operation]) -> list[Finding]:
-    """Returns the warnings for the transfers among some operations, by one node's word."""
+    """Returns the warnings for the transfers among `operations`, from unverified reads."""
     transfers = [
         operation.transfer_twin for operation in operations if operation.HasField("transfer_twin")
     ]
@@ -53,7 +53,7 @@ async def kept_policy_warnings(session: Session, operations: Sequence[Operation]
 
 
 def _is_against(rule: Rule, buyer: str) -> bool:
-    """Returns whether a rule gives rights to others, or takes some from the buyer."""
+    """Returns whether a rule gives rights to others, or takes rights from the buyer."""
     if rule.effect is Effect.GRANT:
         return rule.subject.member != buyer
     return rule.subject.member in (buyer, None)

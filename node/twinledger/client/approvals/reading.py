@@ -64,7 +64,7 @@ class ApprovalReads:
     async def conditions(
         self, changes: Sequence[Operation], timeout_seconds: float | None
     ) -> tuple[TwinCondition, ...]:
-        """Returns those of the twins that some operations would move, if the caller reads them."""
+        """Returns the condition of each twin that `changes` would move and the caller may read."""
         raw = [change.SerializeToString() for change in changes]
         question = request(pb.PreviewApprovalRequest, operations=raw, with_conditions=True)
 

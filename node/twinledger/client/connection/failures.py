@@ -135,9 +135,17 @@ class KeptOut(Rejected):
     @classmethod
     def of(cls, refusal: LedgerError, transaction_id: bytes, *, is_final: bool = False) -> Self:
         """Returns the rejection for a refusal of ``exposure.kept_out``."""
-        reasons = refusal.code.value, kept_out_operation(refusal), refusal.detail
         receipt = TransactionReceipt(
-            transaction_id, 0, 0, Outcome.REJECTED, (), 0, *reasons, _fields=refusal.fields
+            transaction_id,
+            0,
+            0,
+            Outcome.REJECTED,
+            (),
+            0,
+            refusal.code.value,
+            kept_out_operation(refusal),
+            refusal.detail,
+            _fields=refusal.fields,
         )
         rejection = cls(refusal.code, refusal.detail, receipt)
         rejection.is_final = is_final

@@ -74,7 +74,7 @@ HEAD_START_SECONDS: Final = 0.1
 near enough, and the others are then spared the work."""
 
 PATIENCE_SECONDS: Final = 3.0
-"""The same for a node that the user chose, however far away it is."""
+"""The head start of a node that the user chose, however far away it is."""
 
 
 def needed(members: int) -> int:

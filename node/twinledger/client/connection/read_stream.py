@@ -22,7 +22,7 @@ from twinledger.system.rpc import end_if_cancelled
 
 RAPID_READS: Final = 16
 RAPID_SECONDS: Final = 0.5
-"""A stream is used after so many answered reads in this time, and closed once they are fewer."""
+"""A stream opens after `RAPID_READS` answered reads in this time, and closes at a lower rate."""
 
 _SINGLE_CALLS_SECONDS: Final = 5.0
 """How long no stream is opened after one has answered nothing."""

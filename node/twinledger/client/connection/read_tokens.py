@@ -46,7 +46,7 @@ class ReadTokens:
     _cache: dict[tuple[str, str], tuple[int, Metadata]] = field(default_factory=dict)
     """The tokens by node and method, with their times."""
     _pending: dict[tuple[str, str], "asyncio.Task[Metadata]"] = field(default_factory=dict)
-    """Those that a slow key is signing."""
+    """The tokens that a slow key is signing."""
     _pending_since: float = 0.0
 
     @property

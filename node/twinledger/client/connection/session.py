@@ -104,7 +104,7 @@ class Session:
         profile: The nodes it trusts; None if it was connected without a profile.
         seen: The minimum height of its reads.
         time: The ledger's time, by which transactions expire.
-        limits: Those at the newest certified head or, without one, as a node reports them.
+        limits: The limits at the newest certified head or, without one, as a node reports them.
         streams: The streams that its concurrent submissions share.
         allows_private_series: Whether any node has said that the agreed protocol has them.
         takes_private_writes: False if a node without TLS has said that it refuses them.

@@ -48,7 +48,7 @@ BUSY_CALLS: Final = 4
 
 RAPID_CALLS: Final = 16
 RAPID_SECONDS: Final = 0.5
-"""A client also uses a stream after so many submissions in this time, even one after the other. A
+"""A client also uses a stream after `RAPID_CALLS` submissions in this time, even in a row. A
 node serves few clients at that rate, so their streams take little of its room.
 """
 
@@ -159,7 +159,7 @@ class _Stream:
 
     Attributes:
         unwritten: The attempts that wait for the next message, oldest first.
-        written: Those that wait for an answer, by sequence number.
+        written: The attempts that wait for an answer, by sequence number.
     """
 
     def __init__(self, node: RemoteNode, had_no_room: Callable[[], None]) -> None:
@@ -288,7 +288,7 @@ class SharedStreams:
 
     @property
     def is_busy(self) -> bool:
-        """Whether submissions are so many, at once or in a row, that they should share streams."""
+        """Whether there are enough submissions, at once or in a row, to share streams."""
         now = time.monotonic()
         begun_at = self._begun_at
         is_rapid = len(begun_at) == RAPID_CALLS and now - begun_at[0] < RAPID_SECONDS

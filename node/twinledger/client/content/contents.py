@@ -192,8 +192,15 @@ class Contents:
         `media_type` is guessed by default. `progress` is called in the event loop after each chunk.
         With a `resume_folder`, which only you may use, a later call continues an unfinished upload.
         """
-        common = (readers, copies, expected_version, observed_at, timeout_seconds)
-        terms = staging.Terms(*common, progress=progress, resume_folder=resume_folder)
+        terms = staging.Terms(
+            readers,
+            copies,
+            expected_version,
+            observed_at,
+            timeout_seconds,
+            progress=progress,
+            resume_folder=resume_folder,
+        )
         with staging.file_source(source, name, media_type) as file:
             puts = await staging.Stager(self._writer, self._opener).stage(twin_id, [file], terms)
         return await self._writer.commit_all(puts, timeout_seconds)
@@ -215,8 +222,16 @@ class Contents:
         timeout_seconds: Seconds | None = None,
     ) -> Operation:
         """Does what `attach` does before its transaction, and returns the operation, as `stage`."""
-        common = (readers, copies, expected_version, observed_at, timeout_seconds)
-        terms = staging.Terms(*common, dry_run, progress, resume_folder)
+        terms = staging.Terms(
+            readers,
+            copies,
+            expected_version,
+            observed_at,
+            timeout_seconds,
+            dry_run,
+            progress,
+            resume_folder,
+        )
         with staging.file_source(source, name, media_type) as file:
             (put,) = await staging.Stager(self._writer, self._opener).stage(twin_id, [file], terms)
         return put
@@ -308,7 +323,7 @@ class Contents:
         """Returns the paths of the private properties that this identity can see just now.
 
         `twins.update` then refuses to send a public value to them. The own member's node is asked.
-        If it is down the answer is proven, or one node's word while nothing can be certified.
+        If it is down the answer is proven, or unverified while nothing can be certified.
         """
         try:
             twin = (
@@ -429,7 +444,7 @@ class Contents:
     ) -> list[ContentStatus]:
         """Returns, for each path, what its holders state that they hold and have destroyed.
 
-        Signatures are verified. But a statement is its member's word: it proves no deletion.
+        Signatures are verified. But a statement is only its member's claim: it proves no deletion.
 
         Raises:
             LedgerError: CONTENT_NOT_FOUND if a name is given and there is nothing.
@@ -478,8 +493,9 @@ class Contents:
             statuses += await self.status(twin_id, name, timeout_seconds=timeout_seconds)
         if series:
             state = await self._reads.consortium(timeout_seconds, allow_uncertified=False)
-            parts = self._session, self._reads, self._opener.holders, state.consortium
-            statuses += await series_status.SeriesInquiry(*parts, twin).run(series)
+            statuses += await series_status.SeriesInquiry(
+                self._session, self._reads, self._opener.holders, state.consortium, twin
+            ).run(series)
         return statuses
 
     async def prove_erasure(self, twin_id: TwinName, name: PathName = "") -> Proof:

@@ -109,7 +109,7 @@ class PrivatePaths:
             self._by_twin[twin_id] = known
 
     def note_public(self, twin_id: str, changes: Iterable[Change]) -> None:
-        """Forgets the paths that some changes have made public."""
+        """Forgets the paths that `changes` have made public."""
         paths = [path_of(change) for change in changes if not change.delete]
         known = self._by_twin.get(twin_id, ())
         self.note(

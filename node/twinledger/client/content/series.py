@@ -47,7 +47,7 @@ class NamedSeries:
 
     Attributes:
         owner: The member whose periods it reaches: its own if it has any, and else the twin's.
-        periods: Those periods that are not erased, by series.
+        periods: The periods of that member that are not erased, by series.
         departed: The readers whose members have left. No new period may name them.
     """
 
@@ -142,7 +142,7 @@ class NamedSeries:
         return [*self._in_parts(build, self.periods)]
 
     def unreached(self, readers: frozenset[str] | None = None) -> list[Finding]:
-        """Returns a warning if other owners have periods, or such with one of some readers."""
+        """Warns of other owners' periods; with `readers`, only of periods with one of them."""
         periods = [
             binding for binding in self._of_others if not readers or readers & _readers(binding)
         ]
@@ -180,7 +180,8 @@ class NamedSeries:
         for name in names:
             record = self.records[name].encode(bytes(16)) if name in self.records else b""
             more = 160 + self._authors * (75 + 25 * name.count("/")) + len(record) // 4
-            more += LEGS_WORK_MAX * (looks_back and not (record and self.records[name].current))
+            if looks_back and not (record and self.records[name].current):
+                more += LEGS_WORK_MAX
             more += 4 * len(name)  # which keeps a transaction within the least limit on its bytes
             if part and (work + more > self._work_max or len(part) == SERIES_MAX):
                 yield Costed(build(self._twin.id, part), work)

@@ -50,7 +50,7 @@ class _Word(NamedTuple):
 
 @dataclass
 class SeriesInquiry:
-    """One inquiry about some series of a twin. It asks once about each collection."""
+    """One inquiry about series of a twin. It asks once about each collection."""
 
     session: Session
     reads: Reads
@@ -136,7 +136,7 @@ class SeriesInquiry:
 async def prove_erasure(
     session: Session, twin_id: str, statuses: Sequence[ContentStatus | SeriesStatus]
 ) -> proofs.Proof:
-    """Returns the verified file with the records and the confirmations behind some statuses."""
+    """Returns the verified file with the records and the confirmations behind `statuses`."""
 
     async def prove(question: proofs.Question) -> proofs.Proof:
         async def attempt(node: RemoteNode, seconds: float) -> proofs.Proof:

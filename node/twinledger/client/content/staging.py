@@ -278,8 +278,15 @@ class Stager:
             header = Header.describe(()) if terms.dry_run else await source.describe(terms.report)
             seed = None
             if terms.resume_folder is not None and header.chunk_count > 1:
-                position = (chain_id, twin_id, source.path, author, readers, erased_through)
-                seed = Seed(Path(terms.resume_folder), *position)
+                seed = Seed(
+                    Path(terms.resume_folder),
+                    chain_id,
+                    twin_id,
+                    source.path,
+                    author,
+                    readers,
+                    erased_through,
+                )
                 header = await asyncio.to_thread(seed.salted, header)
             digest = commitment(chain_id, twin_id, source.path, author, header.encode())
             put = operations.put_content(

@@ -19,7 +19,7 @@ _ATTEMPTS: Final = 3
 async def recountings_for(
     session: Session, reads: Reads, waiting: Iterable[Operation]
 ) -> list[Recounting]:
-    """Reads the hour of each correction among some operations.
+    """Reads the hour of each correction among the `waiting` operations.
 
     Raises:
         LedgerError: SAMPLE_NOT_FOUND if an old value is gone; HOUR_CHANGED for a pruned hour.

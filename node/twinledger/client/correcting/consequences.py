@@ -1,6 +1,6 @@
-"""Finds what stands on a wrong value: the work of rules, and a unit that has changed since.
+"""Warns, for a correction, of rules that acted on the wrong value and of a changed unit.
 
-These reads serve only warnings, so they are one node's word.
+These reads serve only warnings, so they are unverified.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -30,7 +30,7 @@ _TRANSACTIONS_MAX: Final = 200
 async def firings_after(
     session: Session, twin_id: str, transaction_ids: Iterable[bytes | None]
 ) -> tuple[list[Firing], bool]:
-    """Returns the rules that fired on a twin after some transactions, and whether those are all.
+    """Returns the rules that fired on a twin after the transactions, and whether those are all.
 
     None stands for a transaction that is not known any more.
     """

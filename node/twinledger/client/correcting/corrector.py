@@ -182,7 +182,7 @@ class SeriesCorrector:
         self, twin: Twin, record: PrivateSeries, wanted: list[Wanted], *, dry_run: bool
     ) -> Corrected | None:
         """Corrects private samples. Returns None if all are from when the series was public."""
-        times_us = {each.change.time_us for each in wanted}
+        times_us = {request.change.time_us for request in wanted}
         seconds = self.timeout_seconds
         calls = holder_calls.HolderCalls(self.session, self.reads, seconds)
         hours = private_hours.PrivateHours(pages.SeriesPages(calls, twin.id, record))
@@ -214,8 +214,16 @@ class SeriesCorrector:
         about = {"twin": twin.id, "path": f"telemetry/{self.series}"}
         warn(findings("CORRECTION_DOUBTFUL", doubts[:_NAMED_MAX], **about))
         located = [(hours.take_slot(change), change) for change in changes]
-        query = self.writer, twin.id, self.series, located, self.reason, self.authors, seconds
-        if receipts := await private_corrections.send_corrections(*query, dry_run=dry_run):
+        if receipts := await private_corrections.send_corrections(
+            self.writer,
+            twin.id,
+            self.series,
+            located,
+            self.reason,
+            self.authors,
+            seconds,
+            dry_run=dry_run,
+        ):
             await hours.check(changes, receipts)
             if self.on_corrected is not None:
                 self.on_corrected(len(changes), receipts)
@@ -228,9 +236,12 @@ class SeriesCorrector:
         by_hour = defaultdict[int, list[Wanted]](list)
         for wanted_change in wanted:
             by_hour[hour_of(wanted_change.change.time_us)].append(wanted_change)
-        times_us = frozenset(it.change.time_us for of_hour in by_hour.values() for it in of_hour)
-        query = self.session, self.reads, self.twin_id, self.series
-        hours = SeriesHours(*query, self.copy or Samples(), times_us)
+        times_us = frozenset(
+            request.change.time_us for of_hour in by_hour.values() for request in of_hour
+        )
+        hours = SeriesHours(
+            self.session, self.reads, self.twin_id, self.series, self.copy or Samples(), times_us
+        )
         recountings = list[Recounting]()
         sources = list[tuple[int, bytes] | None]()
         doubts = list[str]()
@@ -315,7 +326,9 @@ class SeriesCorrector:
     def _doubts(self, twin: Twin, hour: Hour, changes: Sequence[SampleChange]) -> Iterator[str]:
         """Yields a warning for each change that may not give the totals that the caller expects."""
         times_us = {sample_change.time_us for sample_change in changes}
-        left = Counter(sample_bytes(*sample) for sample in hour.samples if sample[0] in times_us)
+        left = Counter(
+            sample_bytes(at_us, value) for at_us, value in hour.samples if at_us in times_us
+        )
         left.subtract(
             sample_bytes(sample_change.time_us, sample_change.old) for sample_change in changes
         )

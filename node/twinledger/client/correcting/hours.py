@@ -33,7 +33,7 @@ class Hour:
     Attributes:
         totals: Its totals.
         samples: Its samples after the corrections, in the order of recording.
-        corrections: Those corrections, oldest first.
+        corrections: The corrections of this hour, oldest first.
         sources: The version and the transaction that gave a sample its value, as far as known, by
             `sample_bytes`; only for the times that the caller named.
     """
@@ -91,7 +91,7 @@ class SeriesHours:
     async def read_again(self, hour: Hour) -> Hour:
         """Returns an hour as it is by now. If it has only grown, only the new samples are read.
 
-        One node's word will do for those: the ledger checks them, and certification takes time in
+        The new ones may be unverified: the ledger checks them, and certification takes time in
         which a device sends more.
         """
         before = hour.totals
@@ -124,8 +124,9 @@ class SeriesHours:
     def _without_blocks(self, hour: Hour) -> Samples:
         totals = hour.totals
         own = [i for i, at in enumerate(self.copy.times_us) if hour_of(at) == totals.from_us]
-        copy = [self.copy.times_us[i] for i in own], [self.copy.values[i] for i in own]
-        for times_us, values in _versions(*copy, hour.corrections):
+        copy_us = [self.copy.times_us[i] for i in own]
+        copy_values = [self.copy.values[i] for i in own]
+        for times_us, values in _versions(copy_us, copy_values, hour.corrections):
             order = order_for_digest(totals.digest, times_us, values, drops_repeats=True)
             if order is not None:
                 return checked_samples([times_us[i] for i in order], [values[i] for i in order])

@@ -66,7 +66,7 @@ async def _of_period(corrector: SeriesCorrector, from_us: int, to_us: int) -> li
     else:
         for gap in (gap for gap in samples.gaps if gap.kind in _HIDING):
             raise LedgerError(_HIDING[gap.kind], f"{subject}: {gap}".removesuffix("."))
-    pairs = [pair for pair in pairs if from_us <= pair[0] < to_us]
+    pairs = [(time_us, value) for time_us, value in pairs if from_us <= time_us < to_us]
     if not pairs:
         period = f"from {start.isoformat()} until {Timestamp(to_us).isoformat()}"
         raise LedgerError(Code.SAMPLE_NOT_FOUND, f"{subject} has no sample {period}")

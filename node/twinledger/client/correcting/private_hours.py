@@ -33,10 +33,10 @@ _CODES = {
 
 
 class PrivateHours:
-    """The hours of some times of one series.
+    """The hours of one series that hold the times to be corrected.
 
     Attributes:
-        absent_us: Those times that have no private sample.
+        absent_us: The requested times that have no private sample.
     """
 
     def __init__(self, pages: SeriesPages) -> None:
@@ -97,7 +97,7 @@ class PrivateHours:
             raise LedgerError(Code.HOUR_CHANGED, detail)
 
     async def _lost(self, changes: Sequence[SampleChange], ids: set[bytes]) -> Counter[int]:
-        """Counts, by time, the changes that some transactions have not made. Raises in doubt."""
+        """Counts, by time, the changes that the transactions did not make. Raises in doubt."""
         lost = Counter(sample_change.time_us for sample_change in changes)
         earlier = len(self._pages.gaps)
         for period in _periods(lost):
@@ -117,7 +117,10 @@ class PrivateHours:
 
 
 def _periods(times_us: Iterable[int]) -> list[tuple[int, int]]:
-    """Returns the hours of some times, with neighbours joined."""
+    """Returns the hours that hold `times_us`, with neighbours joined."""
     hours = enumerate(sorted({time_us // HOUR_US for time_us in times_us}))
-    runs = ([hour for _, hour in run] for _, run in groupby(hours, lambda span: span[1] - span[0]))
+    runs = (
+        [hour for _, hour in run]
+        for _, run in groupby(hours, lambda numbered: numbered[1] - numbered[0])
+    )
     return [(run[0] * HOUR_US, (run[-1] + 1) * HOUR_US) for run in runs]

@@ -1,4 +1,4 @@
-"""Keeps the order of one call's corrections, and says how far a call got that stops half way."""
+"""Orders the corrections of one call, and reports which were made if it stops half way."""
 
 from collections import deque
 from collections.abc import Sequence
@@ -14,7 +14,7 @@ class Progress:
     """Corrections in the order of time. They are made from one end, or else from the other.
 
     Attributes:
-        done: Those that were made, in that order.
+        done: The corrections that were made, in that order.
     """
 
     def __init__(self, recountings: Sequence[Recounting]) -> None:

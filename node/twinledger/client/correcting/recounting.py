@@ -45,9 +45,9 @@ class Recounting:
         hour: The hour as it was last read.
         changes: The changes of the correction.
         presented: How many of the hour's samples the ledger has taken.
-        receipts: Those of the transactions that took effect.
+        receipts: The receipts of the transactions that took effect.
         others_us: The hours that have recounts of their own for the same transaction.
-        lacking: Words about a pruned hour next to it, to add to HOUR_CHANGED.
+        pruned_hint: A text about a pruned hour next to it, to add to HOUR_CHANGED.
     """
 
     hours: SeriesHours
@@ -56,11 +56,11 @@ class Recounting:
     presented: int = 0
     receipts: list[TransactionReceipt] = field(default_factory=list)
     others_us: frozenset[int] = frozenset()
-    lacking: str = ""
+    pruned_hint: str = ""
 
     @classmethod
     async def of(cls, hours: SeriesHours, changes: Sequence[SampleChange]) -> "Recounting":
-        """Reads the hour of some changes. Raises as `SeriesHours.read`, or SAMPLE_NOT_FOUND."""
+        """Reads the hour of `changes`. Raises as `SeriesHours.read`, or SAMPLE_NOT_FOUND."""
         hour = await hours.read(hour_of(changes[0].time_us))
         corrector = Corrector(changes)
         corrector.apply(hour.samples.times_us, hour.samples.values)
@@ -108,7 +108,7 @@ class Recounting:
         last: Sequence[Operation],
         commit: Callable[[Sequence[Operation]], Awaitable[TransactionReceipt]],
     ) -> None:
-        """Sends those transactions, and again while only other samples of the hour change.
+        """Sends the recounts and `last`, and again while only other samples of the hour change.
 
         Raises:
             LedgerError: HOUR_CHANGED if somebody has corrected one of the same samples, or if the
@@ -121,7 +121,8 @@ class Recounting:
                     self._note(transaction)
             except Rejected as rejection:
                 if rejection.code not in RECOUNT_NEEDED or not attempts_left:
-                    rejection.detail += self.lacking if rejection.code in RECOUNT_NEEDED else ""
+                    if rejection.code in RECOUNT_NEEDED:
+                        rejection.detail += self.pruned_hint
                     raise
                 if rejection.code is Code.RECOUNT_MISSING:  # the same identity began another
                     self.presented = 0
@@ -130,7 +131,7 @@ class Recounting:
                 return
 
     def halves(self, error: LedgerError) -> "list[Recounting]":
-        """Returns two corrections, the earlier first, if this one costs the rules too much."""
+        """Splits this correction in two by time, if `error` is RULE_TOO_COSTLY; else returns []."""
         changes = sorted(self.changes, key=lambda change: change.time_us)
         if error.code is not Code.RULE_TOO_COSTLY or len(changes) == 1:
             return []
@@ -139,7 +140,7 @@ class Recounting:
         return [first, Recounting(self.hours, self.hour, changes[middle:])]
 
     async def may_wait(self, error: LedgerError) -> bool:
-        """Returns whether it may pass once its neighbours are corrected, as when all are raised."""
+        """Returns whether this rejected correction may pass after the other hours are corrected."""
         return error.code is Code.RULE_VIOLATED and await self.is_compared()
 
     async def catch_up(self) -> None:
@@ -199,7 +200,9 @@ class Recounting:
             before, after = self._missing(rest_us, series.latest_us) if is_compared else (0, 0)
             for times_us, opposite, count in ((earlier, later, before), (later, earlier, after)):
                 is_end = not rest_us and not opposite
-                for at, neighbour in enumerate(await self._nearest(times_us, max(count, is_end))):
+                # If the hour is emptied at an end of the series, its neighbour becomes that end.
+                needed = max(count, 1) if is_end else count
+                for at, neighbour in enumerate(await self._nearest(times_us, needed)):
                     neighbours += await self._read_neighbour(neighbour, is_end=is_end and not at)
         return neighbours
 
@@ -214,14 +217,20 @@ class Recounting:
         return before, int(all(time_us <= last_us for time_us in rest_us))
 
     async def _nearest(self, times_us: range, count: int) -> list[Totals]:
-        """Returns the hours that hold the next so many samples on one side."""
+        """Returns the hours that hold the next `count` samples on one side."""
         hours = self.hours
         nearest = list[Totals]()
         if count and times_us:
-            query = hours.reads, hours.twin_id, hours.series, times_us
             backwards = times_us.start < self.hour.totals.from_us
             async with aclosing(
-                hours_where(*query, lambda totals: totals.count, backwards=backwards)
+                hours_where(
+                    hours.reads,
+                    hours.twin_id,
+                    hours.series,
+                    times_us,
+                    lambda totals: totals.count,
+                    backwards=backwards,
+                )
             ) as filled:
                 async for totals in filled:
                     nearest.append(totals)
@@ -240,7 +249,7 @@ class Recounting:
             if error.code is not Code.SAMPLES_NEEDED:
                 raise
             if not is_end:
-                self.lacking = f"; {error.detail}, so give a copy of them"
+                self.pruned_hint = f"; {error.detail}, so give a copy of them"
                 return []
             error.detail += "; that hour becomes an end of the series, so it is presented too"
             raise

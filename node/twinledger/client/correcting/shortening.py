@@ -189,8 +189,9 @@ class Shortener:
         return samples
 
     async def _checked_write(self, samples: Samples) -> PrivateWrite:
-        names = self._twin_id, self._series
-        write = await PrivateWrite.of(self._writer, *names, AS_BOUND, may_begin=True)
+        write = await PrivateWrite.of(
+            self._writer, self._twin_id, self._series, AS_BOUND, may_begin=True
+        )
         if write is None:
             raise LedgerError(Code.SERIES_NOT_BOUND, self._subject)
         await write.check(samples)

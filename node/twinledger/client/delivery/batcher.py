@@ -36,7 +36,7 @@ from twinledger.system.warning import LedgerWarning
 _LONG_WAIT_SECONDS: Final = 10.0
 """A longer wait than this default is meant to save costs."""
 _CHEAP_SAMPLES: Final = 100
-"""With so many samples of each series in a send, waiting longer saves little."""
+"""With this many samples of each series in a send, waiting longer saves little."""
 _SET_CLOCK_US: Final = UNSET_CLOCK_US.stop
 _SLOWED_SECONDS: Final = 10.0
 """How long a full buffer may have held up callers before that is logged. It then doubles."""

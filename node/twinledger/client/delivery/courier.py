@@ -1,4 +1,4 @@
-"""The one loop that sends loads, and divides a rejected one until the cause is left alone.
+"""The loop that sends loads, and divides a rejected load until the cause is isolated.
 
     first load --screen--> plan --send--> recorded
         ^                         |
@@ -171,7 +171,7 @@ class Courier(ABC):
         ]
 
     async def _read(self, reads: Reads, twin_ids: Iterable[str]) -> dict[str, Twin]:
-        """Returns those of some twins that may be read."""
+        """Returns the twins among `twin_ids` that may be read."""
         twins = {}
 
         async def read(twin_id: str) -> None:

@@ -106,7 +106,7 @@ def _named(times: Times, error: LedgerError) -> list[Series]:
 class Divider:
     """Decides how one sender divides transactions that the ledger rejects, or probably would.
 
-    A node's words about a rejection only choose the cut. Each part is judged by the ledger.
+    A node's text about a rejection only chooses the cut. Each part is judged by the ledger.
     """
 
     def __init__(self) -> None:
@@ -137,7 +137,7 @@ class Divider:
         return parts
 
     def halves(self, subjects: Sequence[Hashable], code: Code) -> list[list[int]]:
-        """Does the same for changes, given each one's subject. A half has their positions."""
+        """Halves rejected changes by their subjects. Returns the positions in each half."""
         if len(distinct := [*dict.fromkeys(subjects)]) > 1:
             first = set(distinct[: len(distinct) // 2])
             sides = [subject not in first for subject in subjects]

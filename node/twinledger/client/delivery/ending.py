@@ -60,7 +60,7 @@ class Program:
     """The open batchers of this process, and how far it is from its end.
 
     Attributes:
-        batchers: Those that are open, or whose last flush was interrupted.
+        batchers: The batchers that are open, or whose last flush was interrupted.
         is_terminating: Whether a signal has come. The process dies once the samples are sent.
         has_exited: Whether the interpreter exits, and nothing more would be sent.
     """

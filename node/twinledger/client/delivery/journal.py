@@ -62,7 +62,7 @@ async def commit[Result](
             except Expired as error:
                 expiry = error
                 if writer.session.time.now_us <= transaction.expires_at_us:
-                    break  # a node's word is not enough to sign the same content again
+                    break  # an unverified answer is not enough to sign the content again
         raise expiry
 
     if plan.refusal is None:

@@ -1,7 +1,7 @@
 """Keeps a property's newest value, whatever the order in which its values arrive (protocol 2).
 
 The ledger rejects a whole transaction for one late value in an update with `unless_late`. The
-twin's stored times decide which values are then left out, not a node's words about the rejection.
+twin's stored times decide which values are then left out, not a node's text about the rejection.
 """
 
 from copy import deepcopy

@@ -46,6 +46,11 @@ class Run(NamedTuple):
     samples: Samples
     sources: Sequence[Any]
 
+    @property
+    def key(self) -> tuple[str, str]:
+        """The twin's id and the name of the series."""
+        return self.twin_id, self.series
+
 
 class Batch(NamedTuple):
     """A run within one hour, with its message and its cost as an operation of its own."""

@@ -1,7 +1,7 @@
 """Finds the series and properties for which rules would notice that a sender reorders readings.
 
 It errs towards noticing: a rule for a model counts for every twin, and a field for its whole
-object. The rules are one node's word, which decides only the order of sending.
+object. The rules are read unverified, and decide only the order of sending.
 """
 
 import math
@@ -26,7 +26,7 @@ _ANY_TWIN: Final = ""
 
 
 class Needs:
-    """How long the readings of each path may wait before some rule would notice."""
+    """How long the readings of each path may wait before a rule would notice."""
 
     def __init__(self, messages: Iterable[RuleDefinition] = ()) -> None:
         self._seconds: dict[str, dict[str, float]] = {}
@@ -67,7 +67,7 @@ class Needs:
         return count + self._lower(_ANY_TWIN, related, 0)
 
     def _lower(self, twin_id: str, paths: Iterable[str], seconds: float) -> int:
-        """Limits the wait of some paths, and returns for how many that is new."""
+        """Limits the wait of `paths`, and returns for how many that is new."""
         longer = [path for path in paths if self.seconds(twin_id, path) > seconds]
         for path in longer:
             self._seconds.setdefault(_root(path), {})[twin_id] = seconds

@@ -94,7 +94,7 @@ class Pipeline:
         self._drafted: set[bytes] = set()
         """The ids of the transactions from `draft`. Only they may be signed in another form."""
         self._held: dict[bytes, set[str]] = {}
-        """Those of them that wait unsigned for a plan of their own, with the twins to read."""
+        """The drafts that wait unsigned for a plan of their own, with the twins to read."""
         self._shaping: dict[tuple[str, str], bytes] = {}
         """The drafts under way that give a twin its model, or one of its objects a form."""
         self._migrating: dict[tuple[str, str], bytes] = {}

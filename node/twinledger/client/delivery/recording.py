@@ -130,7 +130,7 @@ class Recorder(Courier):
         """The first of the queue, while it may take effect."""
         self._rejected: list[Unrecorded] = []
         self._receipts: list[TransactionReceipt] | None = None
-        """Those of a call of `record`, which stops at a rejection. A batcher goes on, with None."""
+        """The receipts of `record`, which stops at a rejection. None in a batcher: it goes on."""
 
     def check_names(self, twin_id: str, series: str) -> None:
         """Raises BAD_TWIN_ID or BAD_PATH for names that the ledger does not accept."""
@@ -175,7 +175,7 @@ class Recorder(Courier):
     async def route(
         self, samples: Mapping[str, Mapping[str, Samples]]
     ) -> Mapping[str, Mapping[str, Samples]]:
-        """Keeps those of some checked samples that are private, and returns the others."""
+        """Keeps the private ones among checked samples, and returns the public ones."""
         self._unrouted = samples
         if not (self._privacy.is_asked or await has_private_series(self._session)):
             self._unrouted = {}
@@ -184,10 +184,10 @@ class Recorder(Courier):
         names = await private.public_among(samples)
         runs = _runs(samples)
         public: dict[str, dict[str, Samples]] = {}
-        for run in await self._intended([run for run in runs if run[:2] in names]) if names else ():
+        for run in await self._intended([run for run in runs if run.key in names]) if names else ():
             public.setdefault(run.twin_id, {})[run.series] = run.samples
         self._unrouted = public
-        private.runs = [run for run in runs if run[:2] not in names] if names else runs
+        private.runs = [run for run in runs if run.key not in names] if names else runs
         await private.check()
         self._unrouted = {}
         return public
@@ -196,12 +196,14 @@ class Recorder(Courier):
         """Returns public samples, without those that may be public by an oversight."""
         if self._receipts is not None:  # a call is refused as a whole
             return runs
-        series = [run[:2] for run in runs if run.series not in self._declared]
+        series = [run.key for run in runs if run.series not in self._declared]
         refused = await oversights.refused_series(self._session, series, self._timeout_seconds)
         self._rejected += [
-            Unrecorded(*run[:3], refused[run[:2]]) for run in runs if run[:2] in refused
+            Unrecorded(run.twin_id, run.series, run.samples, refused[run.key])
+            for run in runs
+            if run.key in refused
         ]
-        return [run for run in runs if run[:2] not in refused]
+        return [run for run in runs if run.key not in refused]
 
     async def _after_rejection(self, load: Load, rejection: Rejected) -> list[Load]:
         """Moves the series that have just turned private out of the whole queue."""
@@ -225,7 +227,10 @@ class Recorder(Courier):
             self._take_refused(self._private)
 
     def _take_refused(self, private: "courier.PrivateCourier") -> None:
-        self._rejected += [Unrecorded(*run[:3], error) for run, error in private.refused]
+        self._rejected += [
+            Unrecorded(run.twin_id, run.series, run.samples, error)
+            for run, error in private.refused
+        ]
         private.refused.clear()
 
     async def _send_private(

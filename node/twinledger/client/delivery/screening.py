@@ -205,7 +205,7 @@ def _naming_line(number: int | None) -> Iterator[None]:
 
 
 class _Links:
-    """The relationships that a file adds. Those that the ledger has already are not counted."""
+    """The relationships that a file adds, not counting any that the ledger has already."""
 
     def __init__(self, limits: Limits) -> None:
         self._most = limits.max_relationships

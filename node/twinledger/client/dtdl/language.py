@@ -207,7 +207,7 @@ class Cotype:
 
 @frozen
 class Dialect:
-    """A version of DTDL with some extensions: what a context selects.
+    """A version of DTDL with a set of extensions: what a context selects.
 
     Attributes:
         version: 2 or 3.

@@ -1,4 +1,4 @@
-"""The entry point: from documents to models, or to problems.
+"""Parses DTDL documents into models, or lists their problems. This is the entry point.
 
 It takes three steps, and each needs the one before it to be free of problems: every element by
 itself, the rules between elements, and the rules that the ledger applies to a model.
@@ -45,7 +45,7 @@ _SIGN_OF_DTDL: Final = re.compile(rb'"@(?:context|id|type)"|"dtmi:')
 
 @frozen
 class Parsed:
-    """The models of some documents, or the reasons why there are none.
+    """The models of the parsed documents, or the reasons why there are none.
 
     Attributes:
         models: Every interface of the documents, each after those that it extends or has as
@@ -221,7 +221,7 @@ def _compile(
         return []
     compiled: dict[str, CompiledModel] = {}
     for model_id in order:
-        lacking = [each for each in dict.fromkeys(graph[model_id]) if each not in compiled]
+        lacking = [need for need in dict.fromkeys(graph[model_id]) if need not in compiled]
         for needed_id in lacking:
             if needed_id not in graph:  # otherwise that one has a problem of its own
                 message = f"the model {cite(needed_id)} is not there"

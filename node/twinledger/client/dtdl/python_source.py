@@ -75,7 +75,7 @@ class _Attribute(NamedTuple):
 
 
 def python_source(models: Iterable[Model]) -> str:
-    """Returns a module with a class for each of some models, which include all that they need."""
+    """Returns a module with a class for each of `models`, which include all that they need."""
     return _Module({model.id: model for model in models}).text()
 
 

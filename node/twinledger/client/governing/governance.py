@@ -183,7 +183,7 @@ class Governance:
         operation = operations.update_node(
             node_id, peer_address=peer_address, client_address=client_address
         )
-        # One node's word is enough, and it is there even while addresses keep the nodes apart.
+        # An unverified answer is enough, and it is there even while addresses keep the nodes apart.
         state = await self._session.read(read_consortium)
         after = with_node_changed(state.consortium, operation)
         profile = self._session.profile

@@ -44,7 +44,7 @@ async def removal_warnings(session: Session, content: Contents, change: Change) 
 async def replaced_content_warnings(
     session: Session, content: Contents, member: str
 ) -> list[Finding]:
-    """Returns a warning if a member's new node could fetch some content from no other holder."""
+    """Returns a warning if there is content that no other holder could give the new node."""
     alone, _, unchecked = await _held_by(session, content, member)
     text = (
         f"{member} is the only holder of {first_few(alone)}. That is lost unless you move the old"

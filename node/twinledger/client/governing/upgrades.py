@@ -1,4 +1,4 @@
-"""The upgrade to a newer protocol: when it begins, which nodes are ready, and getting there."""
+"""Plans the upgrade to a newer protocol: when it begins, and which nodes are ready."""
 
 import asyncio
 from collections.abc import Mapping

@@ -1,4 +1,5 @@
 """Internal names of the SDK for the other parts of twinledger. Users cannot rely on them.
 
-They import nothing else of `client`, so the stubs here list all that a change inside can break.
+The names of each module are listed in the ``.pyi`` file beside it. The other parts are meant to
+take internal names from here, so that these files show what a change inside the SDK can break.
 """

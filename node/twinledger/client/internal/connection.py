@@ -1,4 +1,7 @@
-"""Nodes, sessions and failures."""
+"""Internal names for nodes, sessions and failures.
+
+The names are listed in ``connection.pyi`` beside this file, and each is imported on first use.
+"""
 
 from twinledger.client.stubs import lazy_names
 

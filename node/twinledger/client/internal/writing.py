@@ -1,4 +1,7 @@
-"""The steps of the write path: values, plans, signatures and delivery."""
+"""Internal names for the write path: values, plans, signatures and delivery.
+
+The names are listed in ``writing.pyi`` beside this file, and each is imported on first use.
+"""
 
 from twinledger.client.stubs import lazy_names
 

@@ -214,7 +214,7 @@ def ask_approval(
     required: Count = 1,
     lifetime_us: int = LIFETIME_US_MAX,
 ) -> Operation:
-    """Puts operations up for approval by at least `required` of some parties (protocol 2)."""
+    """Puts operations up for approval by at least `required` of the parties (protocol 2)."""
     return Operation(
         ask_approval=operation_pb2.AskApproval(
             reason=reason,

@@ -146,7 +146,7 @@ def update_node(
         remove_certificate: The SHA-256 of the certificate's DER, 32 bytes.
         endorsement: The endorsement of the new witness key, made by `Ledger.endorse`.
         witness_key_proof: That key's own signature over the node's id, made by `prove_key`.
-        log_key_proof: The same for the new log key.
+        log_key_proof: The new log key's own signature over the node's id, made by `prove_key`.
     """
     message = governance_pb2.UpdateNode(
         node_id=node_id,

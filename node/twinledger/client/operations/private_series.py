@@ -81,7 +81,10 @@ def erase_series(
 
 @checked
 def set_private_model(model: str, readers: Iterable[str], *, keep_days: int = 0) -> Operation:
-    """Makes the series of the member's twins of a model private. No readers end that."""
+    """Makes the series of the member's twins of a model private.
+
+    With no `readers`, new series of the model may be public again.
+    """
     return Operation(
         set_private_model=private_series_pb2.SetPrivateModel(
             model=model, readers=sorted(set(readers)), keep_days=keep_days

@@ -43,7 +43,7 @@ else:
 FORESEEN: Final = (Code.MODEL_VIOLATION, Code.BAD_SAMPLE_TIME)
 """The ledger's rejections that stop a plan."""
 _ALIKE: Final = 16
-"""After so many twins in a row stored an object as it was written, a stream assumes that of all."""
+"""After this many twins in a row stored an object as written, a stream assumes that of all."""
 _REMEMBERED_MAX: Final = 50_000
 _NAMES_MODEL: Final = ("create_twin", "migrate_twin")
 
@@ -125,7 +125,7 @@ class Forms:
         seconds: float | None,
         is_thorough: bool,
     ) -> bool:
-        """Returns whether a twin stores an object in another form, by any node's word."""
+        """Returns whether a twin stores an object in another form. The read is unverified."""
         if twin_id in self._reshaped:
             return True
         if not is_thorough and all(self._alike[twin_id] >= _ALIKE for twin_id in changed):
@@ -157,7 +157,7 @@ class Forms:
         *,
         refuses: bool = True,
     ) -> WritePlan:
-        """Returns a plan with what it means in the form that some twins need now.
+        """Returns a plan with what it means in the form that the given twins need now.
 
         If it `refuses`, a value that fits in no form, or a sample from the future, stops the plan.
         A node's simulation confirms that, so the error is the one that a block would give.

@@ -30,7 +30,7 @@ def misread(
 
 
 def is_reinterpreted(old: Mapping[str, Part], new: Mapping[str, Part], path: str) -> bool:
-    """Returns whether some value at a path would mean something else in the new model."""
+    """Returns whether any value at a path would mean something else in the new model."""
     (before, keys), (after, _) = part_at(old, path), part_at(new, path)
     if not (before and after):
         return False

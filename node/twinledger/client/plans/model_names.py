@@ -52,7 +52,7 @@ class ModelResolver:
         return (await self.names([name])).resolve(name)
 
     async def registered(self, name: str) -> str:
-        """Does the same where no label will do, so that a label of that name leaves no doubt."""
+        """Resolves the name of a registered model. A label of that name causes no doubt."""
         return (await self.names([name], member="")).resolve(name)
 
     async def names(
@@ -63,7 +63,7 @@ class ModelResolver:
         new_ids: Collection[str] = (),
         is_thorough: bool = True,
     ) -> ModelNames:
-        """Returns what resolves some names. It reads nothing unless one may be a short name.
+        """Returns what resolves the given names. It reads nothing unless one may be a short name.
 
         Args:
             typed: The names.

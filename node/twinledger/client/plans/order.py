@@ -48,7 +48,7 @@ class Ticket:
         """Waits until the earlier ones have left."""
         earlier = self.earlier
         self.earlier = []
-        for ticket in (writer for writer in earlier if writer._twin_ids):
+        for ticket in (other for other in earlier if other._twin_ids):
             if then_leaves and [*map(self._last.get, self._twin_ids)] == [self]:
                 # Later writes wait for the same one, so that all wake and are signed together.
                 self._last[min(self._twin_ids)] = ticket

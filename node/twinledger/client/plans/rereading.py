@@ -1,4 +1,4 @@
-"""Repeats a write that rests on a read of its twin, while other writes come between."""
+"""Reads a twin and tries a write again when another write changed the twin in between."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -27,7 +27,8 @@ async def until_current[Basis, Result](
             return await attempt(basis)
         except Rejected as rejection:
             if not (attempts_left := attempts_left - 1):
-                rejection.detail += f". {advice}" * (rejection.code is Code.VERSION_MISMATCH)
+                if rejection.code is Code.VERSION_MISMATCH:
+                    rejection.detail += f". {advice}"
                 raise
             basis = await renew(basis, rejection)
 

@@ -1,7 +1,7 @@
 """Finds a property that is older than the value it replaces, and a sample whose time is taken.
 
 A fresh time is compared only with what this connection has written. For an old one the twin is
-read. A warning needs no proof, so reads are one node's word, and one that fails stops nothing.
+read. A warning needs no proof, so reads are unverified, and one that fails stops nothing.
 """
 
 import asyncio
@@ -41,7 +41,7 @@ else:
     recorded_samples = deferred("twinledger.client.reading.series.recorded_samples")
 
 THOROUGH_READS: Final = 16
-"""Until a connection has read so many twins, it is taken for a person's and not for a stream: a
+"""Until a connection has read this many twins, it is taken for a person's and not for a stream: a
 time is then old after a second, and no earlier read is trusted."""
 _FRESH_US: Final = 60 * SECOND_US
 _TRUST_SECONDS: Final = 60.0
@@ -94,11 +94,11 @@ class TimeChecks:
         """
         if not (times := stated_times(operations)):
             return {}
-        exempt = (
-            {operation.create_twin.twin_id for operation in operations},
-            guarded_parts(operations),
+        created = {operation.create_twin.twin_id for operation in operations}
+        guarded = guarded_parts(operations)
+        return await self.of_times(
+            times, seconds, created, guarded, dry_run=dry_run, is_backlog=is_backlog
         )
-        return await self.of_times(times, seconds, *exempt, dry_run=dry_run, is_backlog=is_backlog)
 
     async def of_times(
         self,
@@ -110,27 +110,28 @@ class TimeChecks:
         dry_run: bool = False,
         is_backlog: bool = False,
     ) -> dict[TwinKey, Finding]:
-        """Does the same for bare times, as of private samples, which are in no operation."""
+        """Returns the warnings for bare times, as of private samples, which are in no operation."""
         if len(self._known) > _PARTS_MAX:
             self._known.clear()
         texts: dict[TwinKey, Finding | None] = {}
         unsure: dict[str, dict[TwinKey, list[int]]] = {}
         now_us = self._session.time.now_us
         for part, times_us in times.items():
+            twin_id, path = part
             known = self._known.get(part) or self._known.setdefault(part, _Known())
             if len(times_us) == 1 and times_us[0] > known.latest_us >= 0:
                 texts[part] = None  # the next sample of a series
             else:
                 recent_us = () if part in guarded else known.recent_us
                 texts[part] = time_warning(part, times_us, recent_us)
-            is_exempt = part[0] in created or part in guarded
+            is_exempt = twin_id in created or part in guarded
             if not is_exempt and self._needs_read(known, times_us, now_us, is_backlog):
-                unsure.setdefault(part[0], {})[part] = times_us
+                unsure.setdefault(twin_id, {})[part] = times_us
                 if not dry_run:
                     known.read_at = time.monotonic()  # also if it fails, or a stream would crawl
             if dry_run:
                 continue
-            if part[1].startswith(SERIES):
+            if path.startswith(SERIES):
                 known.recent_us = (*known.recent_us, *times_us[-_RECENT_MAX:])[-_RECENT_MAX:]
                 known.latest_us = max(known.latest_us, greatest(times_us))
             else:
@@ -144,7 +145,7 @@ class TimeChecks:
         self.forget_parts(stated_times(operations))
 
     def forget_parts(self, parts: Iterable[TwinKey]) -> None:
-        """Does the same after `of_times`."""
+        """Forgets the times that `of_times` remembered for a write that failed."""
         for part in parts:
             self._known.pop(part, None)
 
@@ -178,7 +179,8 @@ class TimeChecks:
                         twin = await self._reads.twin(twin_id, None)
                         spans = await self._spans(twin, unsure[twin_id])
                         for part, times_us in unsure[twin_id].items():
-                            await self._compare(twin, part, times_us, spans.get(part[1]), texts)
+                            _, path = part
+                            await self._compare(twin, part, times_us, spans.get(path), texts)
 
         await asyncio.gather(*(read() for _ in range(min(len(unsure), _TWINS_AT_ONCE))))
 
@@ -190,9 +192,10 @@ class TimeChecks:
         span: range | None,
         texts: dict[TwinKey, Finding | None],
     ) -> None:
+        _, path = part
         by_memory = texts[part]
-        if not part[1].startswith(SERIES):
-            replaced_us = replaced_times(part[1], _value_times(twin))
+        if not path.startswith(SERIES):
+            replaced_us = replaced_times(path, _value_times(twin))
             texts[part] = time_warning(part, times_us, replaced_us) or by_memory
         if span:
             known = self._known.setdefault(part, _Known())
@@ -202,26 +205,28 @@ class TimeChecks:
                     f"{subject(part)} already has samples in this period, which could not be"
                     f" compared with the new ones. {BOTH_COUNT}"
                 )
-                note = Finding("NOT_CHECKED", text, Weight.NOTE, twin=twin.id, path=part[1])
+                note = Finding("NOT_CHECKED", text, Weight.NOTE, twin=twin.id, path=path)
                 texts[part] = by_memory or note  # this stays if the read fails
-                series = part[1].removeprefix(SERIES)
+                series = path.removeprefix(SERIES)
                 if (recorded_us := await self._recorded(twin.id, series, inside)) is not None:
                     texts[part] = time_warning(part, times_us, recorded_us) or by_memory
 
     async def _recorded(self, twin_id: str, series: str, times_us: list[int]) -> list[int] | None:
-        """Returns the times of the samples in the span of some times; None if they are too many."""
+        """Returns the times of the samples in the span of `times_us`; None if they are too many."""
         first_us = min(times_us)
         last_us = max(times_us)
-        hours = first_us - first_us % HOUR_US, last_us - last_us % HOUR_US + HOUR_US
-        if not (count := await self._count(twin_id, series, *hours)):
+        from_us = first_us - first_us % HOUR_US
+        to_us = last_us - last_us % HOUR_US + HOUR_US
+        if not (count := await self._count(twin_id, series, from_us, to_us)):
             return []
         if time.monotonic() - self._compared_since > _TRUST_SECONDS:
             self._compared_count, self._compared_since = 0, time.monotonic()
         if self._compared_count + count <= _COMPARED_MAX:
             self._compared_count += count
             with suppress_codes(Code.PRUNED):
-                bounds = Timestamp(first_us), Timestamp(last_us + 1)
-                return await self._times(twin_id, series, *bounds)
+                return await self._times(
+                    twin_id, series, Timestamp(first_us), Timestamp(last_us + 1)
+                )
         return None
 
     async def _spans(self, twin: Twin, _parts: Collection[TwinKey], /) -> dict[str, range]:
@@ -238,8 +243,11 @@ class TimeChecks:
     async def _times(
         self, twin_id: str, series: str, start: Timestamp, end: Timestamp
     ) -> list[int]:
-        query = self._session, self._reads, twin_id, series
-        return (await recorded_samples.read_samples(*query, start, end)).times_us
+        return (
+            await recorded_samples.read_samples(
+                self._session, self._reads, twin_id, series, start, end
+            )
+        ).times_us
 
 
 def _value_times(twin: Twin) -> list[tuple[str, int]]:

@@ -57,13 +57,14 @@ def time_warning(
     part: TwinKey, times_us: Sequence[int], earlier_us: Iterable[int]
 ) -> Finding | None:
     """Returns the warning for a part's new times, given those of its samples or its value."""
-    if part[1].startswith(SERIES):
+    twin_id, path = part
+    if path.startswith(SERIES):
         code = "SAMPLE_REPEATED"
         text = _repeated(part, times_us, earlier_us)
     else:
         code = "VALUE_IS_LATE"
         text = _late(part, [max(earlier_us, default=times_us[0]), *times_us])
-    return Finding(code, text, twin=part[0], path=part[1]) if text else None
+    return Finding(code, text, twin=twin_id, path=path) if text else None
 
 
 def subject(part: TwinKey) -> str:

@@ -1,6 +1,6 @@
 """The models of the twins that one client writes to.
 
-A *hint* is any node's word, and may be old. It only decides whether a write needs a closer look.
+A *hint* is unverified, and may be old. It only decides whether a write needs a closer look.
 What changes a value that is then signed comes from a proof, or from the own member's node.
 """
 
@@ -103,7 +103,7 @@ class TwinModels:
         return self._resolved.get((model_id, self._plain))
 
     async def hinted(self, model_id: str, seconds: float | None) -> ResolvedModel | None:
-        """Does what `get` does by any node's word; None also if it cannot be read."""
+        """Returns a model as `get` does, but unverified; None also if it cannot be read."""
         if model := self.remembered(model_id):
             return model
         async with best_effort(self._session, seconds):

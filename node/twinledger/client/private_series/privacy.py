@@ -52,7 +52,7 @@ class Privacy(NamedTuple):
 
     @property
     def enforced(self) -> "Privacy":
-        """The same for samples that must not be public, even if no reader is named."""
+        """These options for samples that must not be public, even if no reader is named."""
         return self._replace(readers=self.readers or ())
 
     def completed(

@@ -58,7 +58,7 @@ class SegmentTransport:
         Args:
             operation: The operation that will commit it, with this identity as first author.
             file: Its bytes, or a file that can seek.
-            readers: Those of its collection, from a source that the caller trusts.
+            readers: The readers of its collection, from a source that the caller trusts.
             expires_at_us: When its transaction expires at the latest, within a day.
             copies: How many holders must have it. 0: two, or one if there is no other.
             timeout_seconds: How long it may stand still.
@@ -107,7 +107,7 @@ class SegmentTransport:
         after: int = 0,
         digest: bytes = bytes(32),
     ) -> list[SegmentEntry]:
-        """Returns the entries that lead from a day's `digest` after some segments to its record.
+        """Returns the entries that lead from a day's earlier `digest` to its record.
 
         Raises:
             LedgerError: CONTENT_UNAVAILABLE, SERIES_ERASED, NOT_A_READER; ANSWER_UNPROVEN.

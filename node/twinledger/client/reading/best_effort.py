@@ -1,4 +1,4 @@
-"""Reads that serve only a warning. They are one node's word, and one that fails stops nothing."""
+"""Reads that serve only a warning. They are unverified, and one that fails stops nothing."""
 
 import asyncio
 import logging

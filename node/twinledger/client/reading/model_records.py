@@ -22,7 +22,7 @@ async def resolve(
 async def with_needed(
     reads: Reads, model_ids: Sequence[str], timeout_seconds: float | None
 ) -> dict[str, ModelRecord]:
-    """Returns the registered ones of some models with all that they need, the needed first."""
+    """Returns the registered models among `model_ids` with all that they need, the needed first."""
     return await completed(reads, await reads.models(model_ids, timeout_seconds), timeout_seconds)
 
 

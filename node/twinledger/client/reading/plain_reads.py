@@ -106,7 +106,7 @@ class PlainReads:
         return (await self.state_records([key])).get(key)
 
     async def state_records(self, keys: Sequence[bytes]) -> dict[bytes, bytes | None]:
-        """Does the same for up to 1,000 keys."""
+        """Returns the newest records at up to 1,000 keys, from a proof left unchecked."""
         request = proofs.Question("state", {"keys": keys, "public_part": True}).to_message(0)
         request.settled = True
 
@@ -312,7 +312,7 @@ class PlainReads:
     async def models(
         self, model_ids: Sequence[str], timeout_seconds: float | None
     ) -> dict[str, ModelRecord]:
-        """Returns those of some models that are registered."""
+        """Returns the registered models among `model_ids`."""
 
         async def attempt(node: RemoteNode, seconds: float) -> ModelRecord | None:
             answer = await node.consortium.GetModel(request, timeout=seconds)

@@ -21,7 +21,7 @@ from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 
 
 class RulePage(NamedTuple):
-    """The listed versions of some rules, and the name after which more follow; else empty."""
+    """The listed versions of a page of rules, and the name after which more follow; else empty."""
 
     versions: list[RuleRecord]
     next_after_name: str
@@ -63,7 +63,7 @@ async def _proven(
     hint_height: int,
     seconds: float,
 ) -> dict[bytes, bytes]:
-    """Returns the proven records of some rules and of the consortium."""
+    """Returns the proven records of the given rules and of the consortium."""
     state = dict[bytes, bytes]()
     height = 0
 

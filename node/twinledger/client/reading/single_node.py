@@ -108,8 +108,11 @@ async def read_claim(node: RemoteNode, seconds: float, request: ProveRequest) ->
     """Returns a bare claim, unverified. That of a twin shares a call with others under its head."""
 
     async def alone(seconds: float) -> bytes:
-        methods = node.ledger.Prove, node.ledger.ProveStream
-        return (await node.proof_stream.read(request, seconds, *methods)).claim
+        return (
+            await node.proof_stream.read(
+                request, seconds, node.ledger.Prove, node.ledger.ProveStream
+            )
+        ).claim
 
     async def together(twins: Sequence[TwinClaim], seconds: float) -> list[bytes | None]:
         shared = ProveTwinsRequest(twins=twins, under_size=request.under_size)

@@ -1,4 +1,4 @@
-"""Lists twins: by their model's family, and whole.
+"""Lists the twins of a model's family, and reads the listed twins in full.
 
 A node compares whole model ids, so subtypes and short names are found here. A whole twin is read as
 `twins.get` reads it: it has the same proof and hides the same parts. The reads ahead share calls,
@@ -185,7 +185,7 @@ def _left_out(name: str, listed: frozenset[str], parents: dict[str, list[str]]) 
 
 
 async def for_each(twin_ids: Collection[str], work: Callable[[str], Awaitable[None]]) -> None:
-    """Does some reading for each twin, for several at a time."""
+    """Runs `work` for each twin, for several at a time."""
     waiting = iter(twin_ids)
 
     async def worker() -> None:

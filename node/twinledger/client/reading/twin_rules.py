@@ -1,7 +1,7 @@
 """Reads the rules that bind a twin, as a node reports them or computed from proven state.
 
 The answer rests on records that are absent, and callers with limited rights are often refused
-proofs of absence. They get the node's word, once it is proven that they may not read everything.
+proofs of absence. They get an unverified answer, once it is proven that they may not read all.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -29,7 +29,7 @@ _ROUNDS_MAX: Final = 16
 async def reported(
     session: Session, twin_id: str, timeout_seconds: float | None, moves: Sequence[pb.TwinMove] = ()
 ) -> tuple[TwinRule, ...]:
-    """Returns one node's word on a twin's rules after some moves, or raises TWIN_NOT_FOUND."""
+    """Returns a twin's rules after `moves`, unverified, or raises TWIN_NOT_FOUND."""
 
     async def attempt(node: RemoteNode, seconds: float) -> tuple[TwinRule, ...]:
         request = pb.GetTwinRulesRequest(
@@ -44,8 +44,8 @@ class WriterRules(NamedTuple):
     """The rules that see the samples of a writer who may not read every twin.
 
     Attributes:
-        binding: Those of the twin.
-        reading: Those of the hidden twins whose rules read it.
+        binding: The rules of the twin.
+        reading: The rules of hidden twins that read it.
         has_more: Whether there are too many hidden twins to tell.
     """
 
@@ -55,7 +55,7 @@ class WriterRules(NamedTuple):
 
 
 async def for_writer(session: Session, twin_id: str) -> WriterRules:
-    """Returns one node's word on them; none if the twin does not exist."""
+    """Returns the rules that see a twin's samples, unverified; none if the twin does not exist."""
 
     async def attempt(node: RemoteNode, seconds: float) -> WriterRules:
         request = pb.GetTwinRulesRequest(

@@ -18,7 +18,7 @@ _MODELS_PER_QUESTION: Final = MAX_BYTES // (2 * DEFINITION_BYTES_MAX)
 async def models(
     light: LightClient, model_ids: Sequence[str], timeout_seconds: float | None
 ) -> dict[str, ModelRecord]:
-    """Returns those of some models that are registered; see `Models.get` for the others."""
+    """Returns the registered models among `model_ids`; see `Models.get` for the others."""
     with suppress_codes(Code.ACCESS_DENIED):
         return (await proven(light, model_ids, timeout_seconds))[0]
     # The proof of an absence may disclose a key that is hidden from this caller.
@@ -34,7 +34,7 @@ async def proven(
     timeout_seconds: float | None,
     hint_height: int = 0,
 ) -> tuple[dict[str, ModelRecord], int]:
-    """Returns those of some models that are registered, and the lowest height of their proofs."""
+    """Returns the registered models among `model_ids`, and the lowest height of their proofs."""
     records = dict[str, ModelRecord]()
     heights = list[int]()
     for start in range(0, len(model_ids), _MODELS_PER_QUESTION):

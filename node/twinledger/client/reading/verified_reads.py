@@ -126,7 +126,7 @@ class VerifiedReads:
         return await self._from_several(twin_id, height, timeout_seconds) if twin.partial else twin
 
     async def versions_at(self, twin_ids: Sequence[str], height: int) -> dict[str, int]:
-        """Returns the versions of up to a page of twins after a block; a node may omit some."""
+        """Returns the versions of up to a page of twins after a block; a node may omit twins."""
         question = proofs.parts(dict.fromkeys(twin_ids, ()), at=height)
         claim = (await self._light.ask(question, at_head=False)).claim
         return {
@@ -160,7 +160,7 @@ class VerifiedReads:
         return (await self._light.state([key], None))[0][key]
 
     async def state_records(self, keys: Sequence[bytes]) -> dict[bytes, bytes | None]:
-        """Does the same for several keys."""
+        """Returns the newest records at several keys of the state tree."""
         return (await self._light.state(keys, None))[0]
 
     async def complete_twin(self, twin_id: str, timeout_seconds: float | None = None) -> Twin:
@@ -417,7 +417,7 @@ class VerifiedReads:
         read: Callable[[RemoteNode, float], Awaitable[tuple[int, Answer]]],
         timeout_seconds: float | None,
     ) -> ReportedAnswer[Answer] | None:
-        """Does the same before the first certified head, while some founders' nodes are not up.
+        """Returns the answer that nodes agree on while no head is certified, as a founder is down.
 
         Returns None if a node proves a head, or may merely be slow to. Raises NOT_AGREED.
         """
@@ -530,7 +530,7 @@ class VerifiedReads:
     async def models(
         self, model_ids: Sequence[str], timeout_seconds: float | None
     ) -> dict[str, ModelRecord]:
-        """Returns those of some models that are registered."""
+        """Returns the registered models among `model_ids`."""
         return await verified_models.models(self._light, model_ids, timeout_seconds)
 
     async def rule_page(

@@ -147,7 +147,7 @@ async def watch(
     *,
     segments: bool = False,
 ) -> AsyncGenerator[TwinUpdate]:
-    """Yields the proven updates of some twins, or of all, in chain order."""
+    """Yields the proven updates of the given twins, or of all, in chain order."""
 
     async def checked(
         response: twin_service_pb2.WatchResponse, previous: Cursor

@@ -37,7 +37,7 @@ class Approval:
         required: How many of them must approve at least.
         closed: The answer that ended it, if one did.
         hash: The hash that an approver signs, 32 bytes.
-        waits_for_me: Whether it waits for this client's identity, by a node's word.
+        waits_for_me: Whether it waits for this client's identity; unverified.
         height: The height at which it was read.
     """
 
@@ -132,7 +132,7 @@ class ApprovalPreview:
         return self.simulation is not None and self.simulation.receipt.code in RECOUNT_NEEDED
 
     def to_json(self) -> Any:
-        """Returns its JSON form, which has `conditions` only if there are some."""
+        """Returns its JSON form, which has `conditions` only if there are any."""
         return record_to_json(self, without=() if self.conditions else ("conditions",))
 
     @classmethod
@@ -177,7 +177,7 @@ class AskedApproval:
 
 @frozen
 class AnsweredApproval:
-    """The result of approving, declining or withdrawing. Like any receipt, it is a node's word.
+    """The result of approving, declining or withdrawing. Like any receipt, it is unverified.
 
     Attributes:
         approval: The approval as it was read and signed, before the answer.

@@ -107,7 +107,7 @@ class HolderState(StrEnum):
     HOLDS = "holds"
     """It has just stated that it has every version that it should have."""
     FETCHING = "fetching"
-    """It has just stated that it lacks some."""
+    """It has just stated that it lacks at least one version."""
     UNKNOWN = "unknown"
     """It should hold the content, and gave no valid statement just now."""
     ASKED = "asked"

@@ -57,7 +57,7 @@ class OpenAlarm:
 
 @frozen
 class TwinCondition:
-    """The condition of a twin that is handed over or sold, by one node's word.
+    """The condition of a twin that is handed over or sold, as one node reports it, unverified.
 
     Attributes:
         twin: Its first 100 values. None for a part, and if this identity may read none.

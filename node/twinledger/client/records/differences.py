@@ -61,8 +61,8 @@ class TwinDiff:
     Attributes:
         twin_id: The twin.
         before: The first state; None if the twin did not exist yet.
-        after: The second state, likewise.
-        differences: Those of the parts that this identity may read.
+        after: The second state; None if the twin did not exist yet.
+        differences: The differences in the parts that this identity may read.
     """
 
     twin_id: str
@@ -135,7 +135,12 @@ def _keys_and_values(twin: Twin) -> Iterator[tuple[str, PropertyValue]]:
         yield private_leaf_key(private.name), [_period(binding) for binding in private.bindings]
 
 
-def _period(it: SeriesBinding) -> PropertyValue:
-    end = {"to": Timestamp(it.to_us)} if it.ended else {}
-    start = Timestamp(it.from_us)
-    return {"from": start, **end, "readers": [*it.present_readers], "keep_days": it.keep_days}
+def _period(binding: SeriesBinding) -> PropertyValue:
+    end = {"to": Timestamp(binding.to_us)} if binding.ended else {}
+    start = Timestamp(binding.from_us)
+    return {
+        "from": start,
+        **end,
+        "readers": [*binding.present_readers],
+        "keep_days": binding.keep_days,
+    }

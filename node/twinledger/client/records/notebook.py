@@ -63,7 +63,10 @@ class Panel:
     def line(self) -> str:
         """Returns the title and as many rows as fit a short line."""
         rows, more = self._first_rows()
-        items = ", ".join([*(" ".join(filter(None, row[:2])) for row in rows), *["..."][:more]])
+        labels = [" ".join(filter(None, row[:2])) for row in rows]
+        if more:
+            labels.append("...")
+        items = ", ".join(labels)
         text = f"{self.title}: {items}" if items else self.title
         return f"<{printable(text, _LINE_LENGTH_MAX if items else _TITLE_LENGTH_MAX)}>"
 
@@ -141,7 +144,7 @@ def twin_panel(twin: Twin) -> Panel:
 
 
 def _twin_rows(twin: Twin) -> Iterator[Row]:
-    for prop in sorted(twin.properties, key=lambda each: each.section != "reported"):
+    for prop in sorted(twin.properties, key=lambda prop: prop.section != "reported"):
         yield _key(f"{prop.section}/{prop.path}"), _value(prop.value), *_origin(prop.origin)
     for content in twin.contents:
         state = "(erased)" if content.erased else "(private)"
@@ -176,10 +179,10 @@ def _update_rows(update: TwinUpdate) -> Iterator[Row]:
     if update.kind == "put_content":  # its `changes` would have the private value
         yield _key(update.operation.put_content.path), "(private)"
         return
-    for each in update.changes:
-        sign = "+=" if each.action is Action.INCREMENT else "="
-        change = "deleted" if each.action is Action.DELETE else f"{sign} {_value(each.value)}"
-        yield _key(f"{each.section}/{each.path}"), change
+    for changed in update.changes:
+        sign = "+=" if changed.action is Action.INCREMENT else "="
+        change = "deleted" if changed.action is Action.DELETE else f"{sign} {_value(changed.value)}"
+        yield _key(f"{changed.section}/{changed.path}"), change
     for name, samples in update.samples.items():
         yield _key(f"telemetry/{name}"), plural(len(samples), "sample")
     if update.kind in ("relate", "unrelate"):

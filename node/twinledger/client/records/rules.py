@@ -65,7 +65,7 @@ class RuleVersion:
 
     @property
     def protects(self) -> tuple[str, ...]:
-        """What only its parties may change: some of alarms, readings, results and settings."""
+        """What only its parties may change: any of alarms, readings, results and settings."""
         return tuple(self.definition.second.protects)
 
     @property
@@ -176,11 +176,11 @@ class TwinRule(RuleVersion):
 
 @frozen
 class TriggeredRule:
-    """The outcome of `RuleRegistry.trigger`. Like any receipt, it is a node's word.
+    """The outcome of `RuleRegistry.trigger`. Like any receipt, it is unverified.
 
     Attributes:
         id: The version that binds the twin.
-        receipts: Those of the triggers that were due; none if others finished the work first.
+        receipts: One for each trigger that was due; none if others finished the work first.
         progress: As in `TwinRule`, after the last of them.
     """
 
@@ -224,7 +224,7 @@ class RuleFirings:
 
 
 def rule_names(state: Mapping[bytes, bytes]) -> list[str]:
-    """Returns the names of the rules among some records of the state, in their order."""
+    """Returns the names of the rules among the records in `state`, in their order."""
     keys = [key for key in state if key.startswith(records.RULES)]
     return [key.removeprefix(records.RULES).decode(errors="replace") for key in keys]
 

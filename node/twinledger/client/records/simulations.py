@@ -11,7 +11,7 @@ from twinledger.v1 import ledger_service_pb2
 
 @frozen
 class Simulation:
-    """One node's word on a transaction's effects as the only one of the next block.
+    """One node's unverified report of a transaction's effects as the only one of the next block.
 
     Attributes:
         receipt: The receipt that it would get. Its id is made up, like the origins of new values.

@@ -54,7 +54,7 @@ class Checked:
         warnings: What is legal but probably not meant.
         types: Each distinct expression but the literals, as text with its type; parts come first.
         explanation: What the rule does, in sentences.
-        pitfalls: Those of the warnings by which it will miss data, or fail on data that is valid.
+        pitfalls: The warnings by which it will miss data, or fail on data that is valid.
         notes: How its edition and its protection were chosen, if the text leaves that open.
         names_edition: Whether the text names its edition.
         guesses: Always empty. A bare name that would have to be guessed is among the problems.

@@ -37,7 +37,7 @@ def left_out(
 
 
 def later_versions(model_id: str, model_ids: Iterable[str]) -> list[str]:
-    """Returns the later versions of a model among some."""
+    """Returns the later versions of a model among `model_ids`."""
     return sorted(family(model_id, dict.fromkeys(model_ids, ())) - {model_id})
 
 
@@ -47,7 +47,7 @@ def neighbours(
     parents: Mapping[str, Iterable[str]],
     others: Iterable[RuleDefinition],
 ) -> list[RuleDefinition]:
-    """Returns those of some rules whose scopes are known to share twins with that of a rule."""
+    """Returns the rules among `others` whose scopes are known to share twins with a rule's."""
     families = Families(parents)
 
     def models_of(rule: RuleDefinition) -> frozenset[str]:

@@ -215,7 +215,7 @@ class _Words:
         if message.read.startswith(BEFORE):
             return f"the previous {'sample' if is_series else 'value'} of {text}"
         if name:
-            sample = "the latest sample of " * is_series
+            sample = "the latest sample of " if is_series else ""
             return f"{sample}{text} of the twin related by {print_relationship(name)}"
         return f"{self._sample} of {text}" if is_series else text
 

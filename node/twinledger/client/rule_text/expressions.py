@@ -345,7 +345,7 @@ def path_of(segments: Sequence[str], offset: int) -> str:
 
 
 def _check_call(name: Branch, count: int, *, as_method: bool) -> None:
-    """Raises TextError unless the function exists, is written so, and takes so many arguments."""
+    """Raises TextError unless the function exists, is written so, and takes `count` arguments."""
     offset = name.start_pos
     if name in _LEFT_OUT:
         raise left_out(offset, *_LEFT_OUT[name])

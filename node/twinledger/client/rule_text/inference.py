@@ -42,7 +42,7 @@ from twinledger.v1.rule_pb2 import Expression
 
 PROBLEMS_MAX: Final = 20
 _ALL_STEPS_MAX: Final = 10 * MAX_STEPS
-"""After so many steps no further constant of a rule is evaluated."""
+"""After this many steps no further constant of a rule is evaluated."""
 _TEXT_LENGTH_MAX: Final = 200
 _NUMBERS: Final = frozenset({"int", "double"})
 _SIGNS: Final = {"neg": "-", "[]": "an index"}

@@ -159,7 +159,8 @@ class TwinModel:
                 return f"a command with {schema.text.partition(':')[0] if schema else 'no value'}"
             if section in SECTIONS:
                 unit = self.unit(path)
-                return shortened(f"{self.read_type(path)}{f' in {unit}' * bool(unit)}", 100)
+                in_unit = f" in {unit}" if unit else ""
+                return shortened(f"{self.read_type(path)}{in_unit}", 100)
         return ""
 
     def _content(self, path: str, *kinds: str) -> tuple[str, list[str]]:

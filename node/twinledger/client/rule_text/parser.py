@@ -1,4 +1,4 @@
-"""From the text of a rule or an expression to its message."""
+"""Parses the text of a rule or an expression into its protobuf message."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress

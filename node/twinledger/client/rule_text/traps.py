@@ -216,14 +216,16 @@ class Traps:
             (expression, expression.read) for expression in reads_of(definition)
         ]
         used += [(expression, expression.read) for expression in self._positions.silent]
-        used += [(definition.derive, definition.derive.path)] * definition.HasField("derive")
+        if definition.HasField("derive"):
+            used.append((definition.derive, definition.derive.path))
         for action in definition.when.actions:
             aimed = action.set if action.HasField("set") else action.send
             if aimed.relationship:
                 used.append((action, f"relationship/{aimed.relationship}"))
             else:
                 used += [(assignment, assignment.path) for assignment in action.set.assignments]
-                used += [(action, f"command/{action.send.name}")] * action.HasField("send")
+                if action.HasField("send"):
+                    used.append((action, f"command/{action.send.name}"))
         seen = set[str]()
         for part, read in used:
             name = relationship_of(read)

@@ -136,8 +136,9 @@ class Disclosure:
         if session.trusts(node.endpoint) or not values.paths:
             return node
         try:
-            question = session, values.paths, seconds, values.new_models
-            refusals = await path_checks.path_refusals(*question)
+            refusals = await path_checks.path_refusals(
+                session, values.paths, seconds, values.new_models
+            )
         except LedgerError:
             if instead := self._trusted_node():
                 return instead
@@ -188,7 +189,7 @@ class Disclosure:
         return None
 
     async def _ask(self, paths: Iterable[TwinPath], seconds: float) -> Refusals:
-        """Returns the refusals for some paths, and perhaps for those of other calls."""
+        """Returns the refusals for `paths`, and perhaps for the paths of other calls."""
         if self._next is None:
             asking = asyncio.create_task(self._ask_next(seconds))
             self._session.keep_until_closed(asking)
@@ -226,8 +227,11 @@ class Disclosure:
 
         if not await has_receipt(node, deadline.remaining):
             return False
-        question = self._session, has_receipt, bool.to_bytes, deadline.remaining
-        return (await trusted.trusted_answers(*question))[0]
+        return (
+            await trusted.trusted_answers(
+                self._session, has_receipt, bool.to_bytes, deadline.remaining
+            )
+        )[0]
 
 
 def _first_refusal(values: PlainValues, refusals: Refusals) -> LedgerError | None:

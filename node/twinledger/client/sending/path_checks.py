@@ -25,7 +25,7 @@ async def path_refusals(
     seconds: float | None,
     new_models: Mapping[str, str] | None = None,
 ) -> dict[TwinPath, LedgerError]:
-    """Returns why nodes would refuse a value, for each of some paths that is not public.
+    """Returns why nodes would refuse a value, for each of `paths` that is not public.
 
     `new_models` has the model of each twin that this client is creating. Raises as
     `trusted_answers`.
@@ -48,7 +48,7 @@ async def path_refusals(
 async def private_names(
     session: Session, paths: Collection[TwinPath], seconds: float | None
 ) -> dict[TwinPath, LedgerError]:
-    """Returns the refusals that the names of some paths cause, for a check ahead of a long write.
+    """Returns the refusals that the names of `paths` cause, for a check ahead of a long write.
 
     It returns none if the nodes do not know the question, as those of release 1.2.0.
     """

@@ -128,7 +128,7 @@ def _require_askable(session: Session, enough: int) -> None:
 
 
 def _in_order(session: Session) -> list[RemoteNode]:
-    """Returns the own node, the other trusted ones, and the rest. Those that failed come last."""
+    """Returns the own node, the other trusted ones, and the rest. Nodes that failed come last."""
     session.nodes.first()  # it raises if the client is closed
 
     def rank(node: RemoteNode) -> tuple[bool, bool, bool]:

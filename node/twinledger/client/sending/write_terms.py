@@ -20,7 +20,7 @@ from twinledger.core.twins.series.totals import CALENDAR_END_US
 from twinledger.v1 import write_terms_pb2 as pb
 
 Wanted: TypeAlias = Mapping[str, Collection[str]]
-"""The names of some series, by twin."""
+"""The names of series, by twin."""
 
 _ASKED_MAX: Final = 1_000
 _COLLECTIONS_MAX: Final = 2_000
@@ -60,11 +60,11 @@ class Binding(NamedTuple):
         return [reader for reader in added if reader.rpartition(":")[0] not in self.named]
 
     @classmethod
-    def of(cls, number: int, it: pb.BindingWriteTerms) -> "Binding":
+    def of(cls, number: int, message: pb.BindingWriteTerms) -> "Binding":
         """Converts the message."""
-        terms = it.owner, tuple(it.readers), it.keep_days
-        rest = {name: getattr(it, name) for name in cls._fields[5:-1]}
-        return cls(number, collection_id(*terms), *terms, **rest, named=tuple(it.named))
+        terms = message.owner, tuple(message.readers), message.keep_days
+        rest = {name: getattr(message, name) for name in cls._fields[5:-1]}
+        return cls(number, collection_id(*terms), *terms, **rest, named=tuple(message.named))
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -121,10 +121,9 @@ class SeriesTerms:
 
 @lru_cache(16_384)
 def _series_terms(name: str, raw: bytes) -> SeriesTerms:
-    it = pb.SeriesWriteTerms.FromString(raw)
-    bindings = tuple(Binding.of(*numbered) for numbered in enumerate(it.bindings))
-    following = Binding.of(len(bindings), it.next) if it.HasField("next") else None
-    standing = it.manages, it.restricted, it.has_public, tuple(it.gone_us)
+    message = pb.SeriesWriteTerms.FromString(raw)
+    bindings = tuple(Binding.of(*numbered) for numbered in enumerate(message.bindings))
+    following = Binding.of(len(bindings), message.next) if message.HasField("next") else None
     own = (
         binding for binding in bindings if binding.named and not (binding.sold or binding.closed)
     )
@@ -133,7 +132,18 @@ def _series_terms(name: str, raw: bytes) -> SeriesTerms:
     legs = tuple(
         binding for binding in writable if binding.custodians and binding.from_us not in cuts_us
     )
-    return SeriesTerms(name, it.is_private, it.number, bindings, following, *standing, legs)
+    return SeriesTerms(
+        name,
+        message.is_private,
+        message.number,
+        bindings,
+        following,
+        manages=message.manages,
+        restricted=message.restricted,
+        has_public=message.has_public,
+        gone_us=tuple(message.gone_us),
+        first_legs=legs,
+    )
 
 
 @dataclass(slots=True)
@@ -185,7 +195,7 @@ class KnownTerms:
         self._count = 0
 
     async def refresh(self, wanted: Wanted) -> None:
-        """Has the terms of some series include all that was acknowledged before."""
+        """Updates the terms of the `wanted` series to include all that was acknowledged before."""
         if self._count > _SERIES_MAX:
             self._forget_all()
         for twin_id, name in self.unsettled:
@@ -220,7 +230,7 @@ class KnownTerms:
             yield page
 
     async def _ask(self, twins: list[pb.NamedSeries]) -> bool:
-        """Reads some series, and returns whether others turned out to be outdated."""
+        """Reads the series of `twins`, and returns whether others turned out to be outdated."""
         collections = sorted(self._collections)
         answers = [
             await self._answer(
@@ -293,10 +303,12 @@ def _substance(answer: pb.GetWriteTermsResponse) -> bytes:
 async def private_among(
     session: Session, series: Collection[tuple[str, str]], seconds: float | None
 ) -> set[tuple[str, str]]:
-    """Returns those of some series, each with its twin, that take no public samples."""
+    """Returns the pairs of twin and series, among `series`, that take no public samples."""
     known = KnownTerms(session, seconds)
     await known.refresh(by_twin(series))
-    return {key for key in series if known.twins[key[0]].series[key[1]].is_private}
+    return {
+        (twin_id, name) for twin_id, name in series if known.twins[twin_id].series[name].is_private
+    }
 
 
 def by_twin(series: Collection[tuple[str, str]]) -> Wanted:

@@ -123,7 +123,7 @@ class TypedTwins:
         allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Sequence[TransactionReceipt]:
-        """Records the samples of some series, each like `Pump.temperature([(now, 20.5)])`."""
+        """Records the samples of several series, each like `Pump.temperature([(now, 20.5)])`."""
         samples = {typed_samples.name: typed_samples.samples for typed_samples in series}
         if len(samples) < len(series):
             raise LedgerError(Code.BAD_REQUEST, "give all samples of a series in one list")

@@ -5,7 +5,7 @@ and two versions may differ only in a unit.
 
 A write reads the twin first, unless it continues a stream of writes. Each receipt has the twin's
 version, so it shows whether anybody else wrote in between. Only then can the twin have migrated,
-and it is read again. These reads are one node's word, because a proof waits for certification.
+and it is read again. These reads are unverified, because a proof waits for certification.
 """
 
 import time

@@ -33,7 +33,7 @@ has used up its share of the twin."""
 
 
 def bind_operations(needed: Mapping[Series, Binding]) -> list[Operation]:
-    """Returns the operations that make some bindings."""
+    """Returns the operations that make the `needed` bindings."""
     alike = defaultdict[tuple[str, tuple[str, ...], int], list[str]](list)
     for (twin_id, series), binding in sorted(needed.items()):
         alike[twin_id, binding.readers, binding.keep_days].append(series)
@@ -111,7 +111,7 @@ class Binder:
         shared_cost = Cost(0, 0)
         for own in self._by_twin(operations):
             items = [(str(at), Cost.of(bind, limits), bind) for at, bind in enumerate(own)]
-            cost = total(item[1] for item in items)
+            cost = total(bind_cost for _, bind_cost, _ in items)
             if not room.fits(cost, len(own)):
                 yield from Room.of(limits).pack(items)
             elif room.fits(together := total([shared_cost, cost]), len(shared) + len(own)):

@@ -68,7 +68,7 @@ async def commit_parcels(
         if error.code is Code.SERIES_ERASED and not expires_at_us:  # the terms will soon agree
             await asyncio.sleep(_MARGIN_US / SECOND_US)
             return False
-        # A node's word is not enough to sign the same samples again.
+        # A node's unverified answer is not enough to sign the same samples again.
         has_expired = isinstance(error, Expired) and clock.now_us > expires_at_us
         if has_expired or error.code is Code.COLLECTION_CHANGED:
             return False

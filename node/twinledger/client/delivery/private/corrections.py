@@ -52,9 +52,7 @@ async def send_corrections(
     others = writer.co_authors(authors)
     signers = [*filter(None, [own]), *(author for author in authors if author.name in others)]
     known = KnownTerms(writer.session, seconds, [*others, *writer.sender.co_authors], corrects=True)
-    left = sorted(
-        changes, key=lambda pair: (pair[1].time_us // DAY_US, pair[0], pair[1].time_us // HOUR_US)
-    )
+    left = sorted(changes, key=_day_binding_and_hour)
     receipts: list[TransactionReceipt] = []
 
     async def send(plan: WritePlan, lifetimes: Iterator[float]) -> None:
@@ -113,7 +111,7 @@ def _parcels(
 ) -> Iterator[Parcel]:
     """Yields parcels, each with the next few notes."""
     twin = known.twins[twin_id]
-    for (binding, day), alike in groupby(notes, lambda pair: (pair[0], pair[1][0] // DAY_US)):
+    for (binding, day), alike in groupby(notes, _binding_and_day):
         slot = KeyParts(twin.number, twin.series[series].number, binding.number).key
         parts = [dict[int, Leaf]()]
         size = 0
@@ -128,3 +126,13 @@ def _parcels(
             yield Parcel(
                 binding, day, known.height, twin.until_us, [part[key] for key in sorted(part)]
             )
+
+
+def _day_binding_and_hour(located: tuple[int, SampleChange]) -> tuple[int, int, int]:
+    binding_number, change = located
+    return change.time_us // DAY_US, binding_number, change.time_us // HOUR_US
+
+
+def _binding_and_day(bound_note: tuple[Binding, list[Any]]) -> tuple[Binding, int]:
+    binding, (time_us, *_) = bound_note
+    return binding, time_us // DAY_US

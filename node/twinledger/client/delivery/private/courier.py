@@ -49,8 +49,8 @@ class PrivateCourier:
     Attributes:
         terms: The terms of their series.
         runs: Samples to send, checked as public ones are. No two share an hour of a series.
-        parcels: Those that are sorted. The first may be in flight.
-        refused: Those that will not be sent. The caller empties it.
+        parcels: The samples that are sorted into segments. The first parcel may be in flight.
+        refused: The samples that will not be sent. The caller empties it.
         binds: The operations that `check` found necessary.
     """
 
@@ -89,10 +89,14 @@ class PrivateCourier:
         """Does `read_terms`, and returns the series that stay public. They must get no `runs`."""
         await self.read_terms(wanted)
         unsettled = () if self._privacy.is_asked else self.terms.unsettled
-        return {key for key in unsettled if not self.terms.twins[key[0]].series[key[1]].is_private}
+        return {
+            (twin_id, name)
+            for twin_id, name in unsettled
+            if not self.terms.twins[twin_id].series[name].is_private
+        }
 
     async def read_terms(self, wanted: Wanted) -> None:
-        """Reads the terms of some series, as `check` needs them."""
+        """Reads the terms of the `wanted` series, as `check` needs them."""
         session, terms = self._writer.session, self.terms
         if self._privacy.is_asked:
             await require_private_series(session, self._seconds)
@@ -137,9 +141,9 @@ class PrivateCourier:
             if self._is_strict:
                 raise failures[min(failed)]
             self.refused += [
-                Refusal(run, failures[run[:2]]) for run in self.runs if run[:2] in failed
+                Refusal(run, failures[run.key]) for run in self.runs if run.key in failed
             ]
-            self.runs = [run for run in self.runs if run[:2] not in failed]
+            self.runs = [run for run in self.runs if run.key not in failed]
             return await self.check(weight_max)
         for note in [*sorter.notes, *await self._notes_of_bindings()][:_NOTES_MAX]:
             self._note(note)
@@ -194,9 +198,10 @@ class PrivateCourier:
         _require_together(count)
         parcels = [self.parcels[at] for at in range(count)]
         runs = [run for parcel in parcels for run in parcel.runs]
-        terms = (self._privacy.copies, self._seconds)
         try:
-            if not await commit_parcels(self._writer, parcels, partial(send, runs), *terms):
+            if not await commit_parcels(
+                self._writer, parcels, partial(send, runs), self._privacy.copies, self._seconds
+            ):
                 return False
         except Rejected as error:
             if self._is_strict:
@@ -216,7 +221,7 @@ class PrivateCourier:
         ]
 
     def left(self) -> list[Run]:
-        """Empties the queue, and returns its samples. Those of one hour keep their order."""
+        """Empties the queue, and returns its samples. The samples of one hour keep their order."""
         runs = [*(run for parcel in self.parcels for run in parcel.runs), *self.runs]
         self.parcels = deque()
         self.runs = []
@@ -224,7 +229,7 @@ class PrivateCourier:
 
 
 def _require_together(parcels: int) -> None:
-    """Raises TOO_LARGE unless so many parcels fit one transaction."""
+    """Raises TOO_LARGE unless this number of parcels fits one transaction."""
     if parcels > _TOGETHER_MAX:
         detail = f"one transaction takes private samples of at most {_TOGETHER_MAX} days"
         detail += ", where a day counts once for each list of readers"

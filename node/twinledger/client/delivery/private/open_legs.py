@@ -54,9 +54,7 @@ class LegScreen:
             refused += [Refusal(picked(run, indexes), error) for indexes, error in barred]
             if not barred:
                 kept.append(run)
-            elif left := {*range(len(run.samples))}.difference(
-                *(series_bars for series_bars, _ in barred)
-            ):
+            elif left := {*range(len(run.samples))}.difference(*(indexes for indexes, _ in barred)):
                 kept.append(picked(run, sorted(left)))
         if len(self._clear_us) > _REMEMBERED_MAX:
             self._clear_us = {}
@@ -103,9 +101,7 @@ async def _ask(
     while page := asked[len(legs) : len(legs) + _ASKED_MAX]:
         call = partial(_answer_of, pb.FindOpenLegsRequest(legs=page))
         answers = await trusted_answers(session, call, lambda _: b"", seconds)
-        legs += (
-            max(alike, key=lambda answer: answer.before_us) for alike in zip(*answers, strict=False)
-        )
+        legs += (max(alike, key=lambda leg: leg.before_us) for alike in zip(*answers, strict=False))
     return legs
 
 

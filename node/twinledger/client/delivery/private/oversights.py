@@ -24,17 +24,21 @@ async def refused_series(
     seconds: float | None,
     waiting: Iterable[Series] = (),
 ) -> dict[Series, LedgerError]:
-    """Returns the refusal of each of some series that must be declared public, and is not.
+    """Returns a refusal for each given series that must be declared public, and is not.
 
     The `waiting` series are about to be private, so their twins count as having private data.
     """
     unknown = {key for key in public if key not in session.public_series}
     if not unknown or current_consent().public:
         return {}
-    refusals = await private_names(session, [(key[0], SERIES + key[1]) for key in unknown], seconds)
+    refusals = await private_names(
+        session, [(twin_id, SERIES + name) for twin_id, name in unknown], seconds
+    )
     refused = {(twin, path.removeprefix(SERIES)): error for (twin, path), error in refusals.items()}
     turning = {twin_id for twin_id, _ in waiting}
-    beside_waiting = [key for key in unknown - refused.keys() if key[0] in turning]
+    beside_waiting = [
+        (twin_id, name) for twin_id, name in unknown - refused.keys() if twin_id in turning
+    ]
     for twin_id, name in await _new_among(session, beside_waiting, seconds):
         refused[twin_id, name] = new_name_refusal((twin_id, SERIES + name))
     if len(session.public_series) > _REMEMBERED_MAX:
@@ -51,4 +55,8 @@ async def _new_among(
         return []
     known = KnownTerms(session, seconds, binds=True)
     await known.refresh(by_twin(series))
-    return [key for key in series if known.twins[key[0]].series[key[1]].is_new_and_public]
+    return [
+        (twin_id, name)
+        for twin_id, name in series
+        if known.twins[twin_id].series[name].is_new_and_public
+    ]

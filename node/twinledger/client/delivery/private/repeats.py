@@ -49,8 +49,15 @@ class _PrivateChecks(TimeChecks):
         written = [
             series for series in twin.private_series if (twin.id, SERIES + series.name) in parts
         ]
-        query = self._session, self._reads, replace(twin, private_series=tuple(written))
-        for sample in (await with_latest(*query, None, is_past=False)).private_latest:
+        for sample in (
+            await with_latest(
+                self._session,
+                self._reads,
+                replace(twin, private_series=tuple(written)),
+                None,
+                is_past=False,
+            )
+        ).private_latest:
             if sample.time_us is not None:
                 spans[SERIES + sample.name] = range(sample.time_us + 1)
         return spans

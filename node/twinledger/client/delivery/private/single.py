@@ -1,4 +1,4 @@
-"""The samples of one series in one command or request: checked as a whole, and then sent."""
+"""Checks all private samples of one series in a command or request, and then sends them."""
 
 from collections.abc import Iterator
 from typing import NamedTuple, Self

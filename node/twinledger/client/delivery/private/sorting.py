@@ -128,7 +128,7 @@ class Sorter:
             return False
         if not (takes_doubles and types_of(run.samples.values) <= _DOUBLES):
             return False
-        self.needed[run[:2]] = target
+        self.needed[run.key] = target
         return True
 
     def _sort(self, runs: Iterable[Run]) -> None:
@@ -147,7 +147,7 @@ class Sorter:
                 values = run.samples.values
                 target, key, takes_doubles = periods[bisect_right(borders_us, first_us)]
                 if isinstance(target, Fault):
-                    self.refused.append(Refusal(run, error_of(target, *run[:2])))
+                    self.refused.append(Refusal(run, error_of(target, run.twin_id, run.series)))
                     continue
                 day, hour = divmod(first_us // HOUR_US, HOURS)
                 key |= twin.number << TWIN_SHIFT | hour
@@ -157,7 +157,7 @@ class Sorter:
                     continue
                 pieces[target.collection, day].append(piece)
                 if terms.next and target.number == terms.next.number:
-                    self.needed[run[:2]] = target
+                    self.needed[run.key] = target
 
     def parcels(self, weight_max: int = WEIGHT_MAX) -> Iterator[Parcel]:
         """Yields as few parcels as possible, the earliest day first."""
@@ -288,7 +288,7 @@ def error_of(fault: Fault, twin_id: str, series: str) -> LedgerError:
 
 
 def _cut(run: Run, borders_us: list[int]) -> Iterator[Run]:
-    """Cuts a run at full hours and at some borders. Each part keeps the order of recording."""
+    """Cuts a run at full hours and at `borders_us`. Each part keeps the order of recording."""
     times_us = run.samples.times_us
 
     def end_us(time_us: int) -> int:
@@ -316,7 +316,7 @@ def _sliced(run: Run, part: slice) -> Run:
 
 
 def picked(run: Run, indexes: Sequence[int]) -> Run:
-    """Returns some samples of a run."""
+    """Returns the samples of a run at `indexes`."""
     times_us, values = run.samples.times_us, run.samples.values
     samples = checked_samples(
         [times_us[index] for index in indexes], [values[index] for index in indexes]

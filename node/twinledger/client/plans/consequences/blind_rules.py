@@ -39,7 +39,7 @@ async def examine(
 async def of_bindings(
     session: Session, bindings: Sequence[Operation], new: Mapping[str, str], seconds: float | None
 ) -> dict[tuple[str, str], LedgerError]:
-    """Returns that error for each series of some `bind_series`. `new` has future twins' models."""
+    """Returns the error for each bound series that a rule reads. `new` has future twins' models."""
     twin_ids = sorted({binding.bind_series.twin_id for binding in bindings} & new.keys())
     bindings = [*(_creation(twin_id, new[twin_id]) for twin_id in twin_ids), *bindings]
     answer = await _ask(session, bindings, seconds)

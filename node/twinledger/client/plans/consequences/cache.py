@@ -88,7 +88,7 @@ class RuleCache:
         unseen_kinds: The kinds of operations whose data one of them may not see.
         scopes: The twins, models and labels that they name.
         stream_reads_left: How many more twins the streams may have read in this minute.
-        unreached: Those of them to which no such relationship leads.
+        unreached: The twins that were read, and to which no relationship in `following` leads.
         writing: The twins whose samples or private values a rule may read, by id.
         creating: The findings about the model of a new twin, by its owner and that model.
     """
@@ -221,7 +221,7 @@ class RuleCache:
         return rulebook.Rulebook({record.id: record for record in self.offered})
 
     async def read_models(self, book: "rulebook.Rulebook", model_ids: Iterable[str]) -> None:
-        """Puts the registered ones of some models into a book. Each is read once."""
+        """Puts the registered models among `model_ids` into a book. Each is read once."""
         for model_id in model_ids:
             if model_id.startswith(CHECKED_PREFIX) and model_id not in book.models:
                 if not self._models.get(model_id):

@@ -71,7 +71,7 @@ def faults(excerpt: Excerpt, running: Collection[tuple[str, str]]) -> Iterator[F
 
 
 def effect_of_lack(rule: RuleVersion, permissions: Permission) -> str:
-    """Returns what a rule does without some permissions, to follow "it will"."""
+    """Returns what a rule does without `permissions`, to follow "it will"."""
     rejects = rule.kind == "require" and Permission.READ in permissions
     return "reject updates and samples, also valid ones" if rejects else "fail"
 
@@ -282,9 +282,9 @@ def _of_sign_offs(excerpt: Excerpt, twin: TwinState, gone: set[str]) -> Iterator
     for sign_off in twin.policy.sign_offs if excerpt.members else ():
         lost = missing_parties(sign_off.parties, sign_off.required, excerpt.members, gone)
         if lost and in_force(sign_off, excerpt.now_us):
-            where = escape_untrusted(twin.standing.id) + f" at {sign_off.path}" * bool(
-                sign_off.path
-            )
+            where = escape_untrusted(twin.standing.id)
+            if sign_off.path:
+                where += f" at {sign_off.path}"
             text = (
                 f"The sign-off of {where} cannot be met, nor lifted: {abbreviated_list(lost)}"
                 " cannot sign."

@@ -1,4 +1,4 @@
-"""What follows from operations on members, identities and nodes, whoever sends them.
+"""Finds the consequences of operations on members, identities and nodes, whoever sends them.
 
 The lookout examines every transaction here before it is signed. `governing` adds what a person
 wants to know before a vote.
@@ -84,7 +84,8 @@ async def examine(
                 warnings += findings("NODE_ADDRESS", texts) + limit_warnings(planned)
             if planned is not None and planned.removed:
                 leaving.add(planned.removed.name)
-                deciding += [planned] * is_deciding
+                if is_deciding:
+                    deciding.append(planned)
     warnings += (await needed_parties.losses_without(session, leaving, seconds)).warnings()
     for planned in deciding if refuses else ():
         warnings += await _check_deciding_removal(session, planned, session.seconds(seconds) / 2)
@@ -121,7 +122,9 @@ def with_node_changed(before: Consortium, operation: Operation) -> Consortium:
         return with_join_file(before, JoinFile.parse(operation.replace_node.join_file))
     update = operation.update_node
     peer, client = update.peer_address, update.client_address
-    added = (NodeCertificate(update.add_certificate.der, 0),) * update.HasField("add_certificate")
+    added: tuple[NodeCertificate, ...] = ()
+    if update.HasField("add_certificate"):
+        added = (NodeCertificate(update.add_certificate.der, 0),)
     for member in before.members:
         for node in member.nodes:
             if node.node_id == update.node_id:

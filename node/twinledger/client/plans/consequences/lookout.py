@@ -116,7 +116,7 @@ class Lookout:
             return findings
         in_stream = not (is_change or is_thorough)
         is_patient = is_change or dry_run
-        age = STREAM_AGE_SECONDS if in_stream else _PIPELINE_AGE_SECONDS * pipelined
+        age = _cache_age_seconds(in_stream=in_stream, pipelined=pipelined)
         may_lock_out = not (in_stream or pipelined) and any(map(_may_lock_out, operations))
         notes_failure = bool(kinds & _ENDING_RULES) or (dry_run and cache.has_rules)
         seconds = min(_CHANGE_SECONDS_MAX, self._session.seconds(timeout_seconds))
@@ -257,3 +257,10 @@ def _kind_of(operation: Operation) -> str:
         case "put_content" if is_file(operation.put_content.path):
             return "put_file"
     return kind or ""
+
+
+def _cache_age_seconds(*, in_stream: bool, pipelined: bool) -> float:
+    """Returns how old the cached rules may be for a write."""
+    if in_stream:
+        return STREAM_AGE_SECONDS
+    return _PIPELINE_AGE_SECONDS if pipelined else 0.0

@@ -2,7 +2,7 @@
 
 Both are permanent, and so is the damage to a sign-off: lifting it needs the same signatures as the
 changes that it guards. A party that is a role or a member lasts as long as the member, whose admins
-can admit somebody for it. The reads are one node's word, so they work while nothing is certified.
+can admit somebody for it. The reads are unverified, so they work while nothing is certified.
 """
 
 import asyncio
@@ -48,7 +48,7 @@ _settled: Final = ContextVar[Collection[str]]("settled", default=())
 
 @dataclass(slots=True)
 class Losses:
-    """What needs some members or identities.
+    """What depends on the members or identities that leave.
 
     Attributes:
         name: The members, and the identities as member/name, for a sentence.
@@ -80,7 +80,8 @@ class Losses:
                     f"Without {name} the sign-off of {abbreviated_list(twins)} cannot be met, nor"
                     f" lifted: what it guards is frozen until it expires, if ever. {advice}."
                 )
-                text += VOTE_RELEASES * ("/" not in name)
+                if "/" not in name:
+                    text += VOTE_RELEASES
                 warnings.append(Finding("SIGN_OFF_UNMEETABLE", text, party=name))
         if self.owned:
             text = (
@@ -268,7 +269,7 @@ class _Search:
 def missing_parties(
     parties: Sequence[Subject], required: int, members: Collection[str], gone: set[str]
 ) -> list[str]:
-    """Returns the parties that cannot sign, if too few are left without some who are `gone`."""
+    """Returns the parties that cannot sign, if too few are left without those who are `gone`."""
     left = {*members} - gone
     missing = [
         party.text for party in parties if _member_of(party) not in left or party.identity in gone

@@ -99,8 +99,9 @@ async def _of_samples(
         if not of_durations:
             writing.sent_us[series] = max(time_us, writing.sent_us.get(series, time_us))
     has_advice = bool(texts) and not of_durations and await cache.has(Feature.SECOND_EDITION)
+    advice = _SECOND_EDITION if has_advice else ""
     return [
-        Finding(_CODE, text + _SECOND_EDITION * has_advice, rule=rule, path=f"telemetry/{series}")
+        Finding(_CODE, text + advice, rule=rule, path=f"telemetry/{series}")
         for (rule, series), text in texts.items()
     ]
 

@@ -40,7 +40,8 @@ class OpenApprovals(NamedTuple):
         }
         findings = []
         if voided:
-            named = f"approval{'s' * (len(voided) > 1)} {listing([*voided.values()])}"
+            noun = "approvals" if len(voided) > 1 else "approval"
+            named = f"{noun} {listing([*voided.values()])}"
             text = (
                 f"This voids the open {named}, because it changes the owner, model, rights or rules"
                 " of their twins. Have them answered first, or they must be asked for again."

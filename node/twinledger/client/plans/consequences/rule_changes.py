@@ -79,7 +79,7 @@ def _of_replacement(
 
 
 async def _may_have_followed(cache: RuleCache, member: str, name: str) -> bool:
-    """Returns whether a member has accepted a rule, and some version has terms or is not listed."""
+    """Returns whether a member has accepted a rule, and any version has terms or is not listed."""
     versions = [rule for rule in cache.rules if rule.name == name]
     if not any(member in version.accepted_by for version in versions):
         return False  # the error says the rest
@@ -99,8 +99,9 @@ async def of_removal(cache: RuleCache, member: str) -> list[Finding]:
     for rule in cache.rules:
         if rule.member == member or (member in rule.parties and staying.isdisjoint(rule.parties)):
             owners = ", ".join(other for other in rule.accepted_by if other != member)
-            twins = [f"the twins of {owners}"] * bool(owners)
-            twins += ["the twins that it has followed"] * rule.has_terms
+            twins = [f"the twins of {owners}"] if owners else []
+            if rule.has_terms:
+                twins.append("the twins that it has followed")
             if twins:
                 text = f"Removing {member} ends the rule {rule.id} for {listing(twins)}."
                 warnings.append(Finding("RULE_ENDS", text, rule=rule.id))
@@ -122,7 +123,7 @@ async def _pitfalls(
 
 
 def _scope(rule: RuleRecord) -> str:
-    subtypes = " and its subtypes" * rule.definition.second.subtypes
+    subtypes = " and its subtypes" if rule.definition.second.subtypes else ""
     return (
         rule.definition.twin_id
         or f"the twins of {escape_untrusted(rule.definition.model)}{subtypes}"

@@ -107,7 +107,7 @@ async def missing_rights(
     policy_of: Callable[[str], Awaitable[TwinPolicy | None]],
     now_us: int,
 ) -> list[MissingRight]:
-    """Compares the needs of a rule's version with the policies of some twins that it would bind.
+    """Compares the needs of a rule's version with the policies of twins that it would bind.
 
     `policy_of` returns None for a related twin that is hidden from the caller.
     """

@@ -47,7 +47,16 @@ class Rulebook:
                 definition = read_definition(operation.add_rule.definition).to_message()
                 name = f"{member}/{definition.name}"
                 number = operation.add_rule.version
-                rule = RuleRecord(name, number, number, definition, _NO_ORIGIN, (), False, None)
+                rule = RuleRecord(
+                    name=name,
+                    version=number,
+                    latest=number,
+                    definition=definition,
+                    origin=_NO_ORIGIN,
+                    accepted_by=(),
+                    disabled=False,
+                    offered_to=None,
+                )
                 self.rules.setdefault(rule.id, rule)
             case "accept_rule":
                 self._choose(member, operation.accept_rule.rule, operation.accept_rule.version)
@@ -63,7 +72,7 @@ class Rulebook:
             self.rules[rule.id] = replace(rule, accepted_by=members)
 
     def accepted_in(self, operations: Sequence[Operation]) -> list[RuleRecord]:
-        """Returns the versions that some operations accept."""
+        """Returns the versions that `operations` accept."""
         ids = (
             version_name(operation.accept_rule.rule, operation.accept_rule.version)
             for operation in operations
@@ -75,7 +84,7 @@ class Rulebook:
         return [rule for rule in self.rules.values() if member in rule.accepted_by]
 
     def ancestry(self, *model_ids: str) -> dict[str, Sequence[str]]:
-        """Returns what some models and each of their ancestors extend."""
+        """Returns what the given models and each of their ancestors extend."""
         parents = dict[str, Sequence[str]]()
         wanted = [*model_ids]
         while wanted:

@@ -30,7 +30,7 @@ _TWINS_MAX: Final = 1_000
 _TARGETS_MAX: Final = 3
 """How many targets of one relationship stand for all of them."""
 _RULES_MAX: Final = 10
-"""For so many rules, a change of fleet rules is tried on their own twins."""
+"""For this many rules, a change of fleet rules is tried on their own twins."""
 _READERS_MAX: Final = 50
 """So many twins that read a changed value are examined. Each has values of its own."""
 

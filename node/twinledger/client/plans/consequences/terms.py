@@ -11,7 +11,7 @@ from twinledger.core.twins.content.records import Content
 
 
 def sale_warning(twin_id: str, new_owner: str, versions: Sequence[str]) -> Finding:
-    """Returns the warning for a transfer that some rules follow."""
+    """Returns the warning for a transfer in which the rules `versions` follow the twin."""
     show = Step.SHOW_RULE.inline(rule=escape_untrusted(versions[0]))
     coming = coming_with(escape_untrusted(twin_id), len(versions))
     text = (

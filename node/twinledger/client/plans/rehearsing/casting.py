@@ -1,6 +1,6 @@
 """Reads the twins, rules and models that a write meets, and makes a stand-in for each twin.
 
-Every read is a node's word, and none may fail. Where a twin is hidden or beyond a limit, a hidden
+Every read is unverified, and none may fail. Where a twin is hidden or beyond a limit, a hidden
 stand-in takes its place, with every rule that it may have.
 """
 
@@ -64,7 +64,7 @@ class Cast:
         self._passed_samples: dict[str, Leaves] = {}
         """The latest samples that the write gives the others, which may yet get a rule."""
         self._partial: set[str] = set()
-        """Those of them of which the write changes more."""
+        """The twins in `_passed_samples` of which the write changes more than samples."""
         self._steps_left: dict[str, int] = {}
         """How far the relationships of each twin have been followed."""
         self._read_along = {
@@ -290,9 +290,9 @@ class Cast:
     ) -> None:
         used = self._used(twin)
         set_along = self._set_along(twin)
-        for name, target_id in (
-            relationship for relationship in relationships if relationship[0] in used
-        ):
+        for name, target_id in relationships:
+            if name not in used:
+                continue
             count = len(twin.targets[name])
             if count > _TARGETS_MAX or any(
                 stand_in.id == target_id for stand_in in twin.targets[name]

@@ -159,8 +159,16 @@ class Rehearsal:
         with suppress_codes(Code.PRUNED, Code.ACCESS_DENIED):
             while True:
                 start = Timestamp(max(end_us - span_us, 0))
-                query = twin_id, correction.series, start, Timestamp(end_us + 1)
-                samples = [*await read_samples(self._session, self._reads, *query)]
+                samples = [
+                    *await read_samples(
+                        self._session,
+                        self._reads,
+                        twin_id,
+                        correction.series,
+                        start,
+                        Timestamp(end_us + 1),
+                    )
+                ]
                 for change in sample_changes(correction):
                     if (sample := (change.time_us, change.old)) in samples:
                         index = samples.index(sample)

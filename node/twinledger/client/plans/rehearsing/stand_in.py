@@ -108,7 +108,7 @@ class Scene:
         written: The twin that the write is changing.
         fired: The rules that have fired, by their identity.
         chain: The number of triggers that have led to the present one.
-        deadlines: Those that have not fired, by the identity of their rule.
+        deadlines: The deadlines that have not fired, by the identity of their rule.
         protocol: 3 if the ledger leaves out actions for old data.
     """
 
@@ -325,7 +325,7 @@ class StandIn:
     def act_with(
         self, binding: Binding, firing: Firing, values: list[object] | None
     ) -> list[Effect]:
-        """Does the same, given the result of `values`."""
+        """Counts a firing and returns its effects, as `act` does, given the result of `values`."""
         rule = binding.definition
         effects = list[Effect]()
         if values is None:
@@ -342,7 +342,8 @@ class StandIn:
                 next(left)
             if action.kind is ActionKind.CREATE:
                 is_created = old_data.acts(firing.age, action)
-                targets = [*filter(None, [self.offspring.get(action.name)] * is_created)]
+                child = self.offspring.get(action.name)
+                targets = [child] if is_created and child else []
             else:
                 targets = self.targets[action.relationship] if action.relationship else [self]
                 if len(targets) != 1 and not (action.each or self.is_partial or not self.is_linked):
@@ -361,7 +362,8 @@ class StandIn:
             is_old = is_old and _commands(binding.definition, firing.age)
         scene.fired[id(binding)] = binding
         binding.count += is_known
-        binding.old_causes += [scene.written] * is_old
+        if is_old:
+            binding.old_causes.append(scene.written)
         if not firing.is_late:
             binding.run_values = values if is_old else None
 
@@ -487,7 +489,7 @@ class StandIn:
         return Reading(max(min(leaf.time_us, heard_us), 0), heard_us, is_changed, writer)
 
     def changed_us(self, paths: Iterable[str], before: Leaves) -> list[int]:
-        """Returns the time of each value at some paths that has changed."""
+        """Returns the time of each value at `paths` that has changed."""
         own = own_paths(paths)
         return [
             self.leaves[path].time_us for path in changed(before, self.leaves) if is_read(path, own)
@@ -521,7 +523,7 @@ class StandIn:
         return now_us if is_silent(binding.definition) else max(times_us, default=now_us)
 
     def _times_us(self, paths: Sequence[str]) -> Iterator[int]:
-        """Yields the time of each value at some paths that the write has changed."""
+        """Yields the time of each value at `paths` that the write has changed."""
         own = own_paths(paths)
         for key, leaf in self.leaves.items():
             if leaf is not self._stored.get(key) and is_read(key, own):
@@ -586,7 +588,7 @@ def changed(before: Leaves, after: Leaves) -> list[str]:
 
 
 def is_read(key: str, paths: Iterable[str]) -> bool:
-    """Returns whether one of some paths lies at, above or below a key."""
+    """Returns whether one of `paths` lies at, above or below a key."""
     return any(overlap(key, path) for path in paths)
 
 

@@ -39,7 +39,7 @@ def actions_of(rule: Definition) -> Iterator[str]:
 
 
 def by_rule(bindings: Iterable[Binding]) -> tuple[RuleFirings, ...]:
-    """Returns the totals of some twins' rules, in the order of the rules' names."""
+    """Returns the totals of the rules in `bindings`, in the order of the rules' names."""
     grouped: dict[str, list[Binding]] = {}
     for binding in bindings:
         if binding.count or binding.old_causes:

@@ -1,4 +1,4 @@
-"""Checks the excerpts of single segments: that they are the ledger's, and whose leaves they are."""
+"""Checks that an excerpt is of a committed segment, and that its leaves are of the right series."""
 
 from dataclasses import replace
 from typing import Final, NamedTuple, cast
@@ -39,9 +39,11 @@ class Segment(NamedTuple):
     @classmethod
     def of(cls, notice: TwinUpdate) -> "Segment":
         """Returns the segment of a watch's notice."""
-        it = notice.operation.commit_segment
-        entry = SegmentEntry(0, it.root, it.hours, notice.origin, it.file, it.corrects)
-        return cls(it.collection, it.day, entry)
+        commit = notice.operation.commit_segment
+        entry = SegmentEntry(
+            0, commit.root, commit.hours, notice.origin, commit.file, commit.corrects
+        )
+        return cls(commit.collection, commit.day, entry)
 
     def check(self, leaf: Leaf, record: PrivateSeries) -> None:
         """Raises unless a leaf of a twin is of this series, and of a valid form and period."""
@@ -52,12 +54,15 @@ class Segment(NamedTuple):
         require(not evident_refusal(leaf, self.day, self.entry, binding), "it shows a refused leaf")
 
 
-def gap_of(it: Omitted) -> Gap:
-    """Converts a node's word that something does not count."""
-    require(0 < it.hours <= ALL_HOURS and it.day * DAY_US < _ALWAYS.to_us, "a gap is malformed")
-    kind = _KINDS.get(Code(it.code), GapKind.REFUSED)
-    gap = Gap.of_hours(kind, it.day, it.hours, it.author)
-    return replace(gap, code=it.code if kind is GapKind.REFUSED else "", is_makers_word=True)
+def gap_of(omitted: Omitted) -> Gap:
+    """Converts a node's unverified report that samples do not count."""
+    require(
+        0 < omitted.hours <= ALL_HOURS and omitted.day * DAY_US < _ALWAYS.to_us,
+        "a gap is malformed",
+    )
+    kind = _KINDS.get(Code(omitted.code), GapKind.REFUSED)
+    gap = Gap.of_hours(kind, omitted.day, omitted.hours, omitted.author)
+    return replace(gap, code=omitted.code if kind is GapKind.REFUSED else "", is_makers_word=True)
 
 
 async def check_number(

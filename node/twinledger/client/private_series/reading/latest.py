@@ -1,7 +1,7 @@
 """Reads the latest sample of each private series of a twin.
 
 A holder names it. That it was recorded for the series is proven; that it counts, and that none is
-later, is the holder's word. A sealed or corrected hour is read as a whole, and so is the past.
+later, is unverified. A sealed or corrected hour is read as a whole, and so is the past.
 """
 
 from collections.abc import Iterable

@@ -17,7 +17,7 @@ _KEPT_MAX: Final = 100_000
 
 
 class SegmentOrigins:
-    """The origins of segments. For a sealed one, that is a holder's word."""
+    """The origins of segments. For a sealed one, a holder reports the origin unverified."""
 
     def __init__(self, calls: HolderCalls) -> None:
         self._calls = calls

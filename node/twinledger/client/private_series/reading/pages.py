@@ -110,7 +110,7 @@ class SeriesPages:
     def read_with(
         self, others: Sequence[PrivateSeries], from_us: int, to_us: int
     ) -> AsyncIterator[SeveralSeries]:
-        """Does the same for the samples of this and more series of the twin together."""
+        """Yields pages with the samples of this series and of `others` of the twin together."""
         self._several = [self.record, *others]
         return self._read(read_several, from_us, to_us, "samples")
 
@@ -175,7 +175,7 @@ class SeriesPages:
         is_own = self.calls.is_own(node)
         gaps = [gap for gap in page.gaps if gap.is_makers_word]
         doubted = [gap for gap in gaps if gap.kind is GapKind.MISSING or not is_own]
-        lacking_us = sum(span.to_us - span.from_us for span in doubted)
+        lacking_us = sum(gap.to_us - gap.from_us for gap in doubted)
         bindings = (
             binding
             for record in self._several or [self.record]

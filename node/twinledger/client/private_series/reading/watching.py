@@ -131,8 +131,8 @@ class SegmentWatch:
         while True:
             read = partial(self._read, Segment.of(notice), request)
             twins, request.first_twin = await self._calls.best([EVERY_MEMBER], read)
-            for twin_update in twins.items():
-                yield twin_update
+            for twin_id, arrived in twins.items():
+                yield twin_id, arrived
             if not request.first_twin:
                 return
 
@@ -176,23 +176,24 @@ class SegmentWatch:
         return (twins, response.next_twin), sum(gap.kind is GapKind.MISSING for gap in gaps)
 
     async def _record(
-        self, it: pb.WatchedSeries, node: RemoteNode, seconds: float
+        self, watched: pb.WatchedSeries, node: RemoteNode, seconds: float
     ) -> PrivateSeries:
         """Returns the record of a series, once it is proven that the slot is its own."""
-        name = (it.twin_id, it.series)
-        parts = split_key(it.slot)
-        is_watched = it.twin_id in self._twin_ids or it.twin_id.startswith(self._prefix or "\0")
+        name = (watched.twin_id, watched.series)
+        parts = split_key(watched.slot)
+        has_prefix = watched.twin_id.startswith(self._prefix or "\0")
+        is_watched = watched.twin_id in self._twin_ids or has_prefix
         require(is_watched or not (self._twin_ids or self._prefix), "a twin is not watched")
         if name not in self._records or parts.binding >= len(self._records[name].bindings):
             if len(self._records) > _KNOWN_SERIES_MAX:
                 self._records = {}
                 self._numbers = {}
-            twin = await self._calls.reads.complete_twin(it.twin_id, seconds)
+            twin = await self._calls.reads.complete_twin(watched.twin_id, seconds)
             self._records |= {(twin.id, series.name): series for series in twin.private_series}
         record = self._records[name]
-        if self._numbers.get(it.twin_id) != parts.twin:
+        if self._numbers.get(watched.twin_id) != parts.twin:
             await check_number(self._calls, node, seconds, name, parts.twin)
-            self._numbers[it.twin_id] = parts.twin
+            self._numbers[watched.twin_id] = parts.twin
         return record
 
 

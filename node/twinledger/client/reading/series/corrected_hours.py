@@ -120,7 +120,7 @@ class FormerSamples(NamedTuple):
 
     Attributes:
         every: All of them.
-        withdrawn: Those of the times at which a sample was withdrawn.
+        withdrawn: The former samples of the times at which a sample was withdrawn.
     """
 
     every: frozenset[bytes] = frozenset()

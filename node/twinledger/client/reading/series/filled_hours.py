@@ -103,8 +103,8 @@ class _Divider:
         short = list[Totals]()
         wholes = list[Totals]()
         while periods and len(wholes) < size:
-            each = periods.pop(0)
-            (wholes if each.to_us - each.from_us > self._part_us else short).append(each)
+            period = periods.pop(0)
+            (wholes if period.to_us - period.from_us > self._part_us else short).append(period)
         parts = await self._read(wholes, is_usual=True)
         incomplete = [totals for totals in wholes if not _adds_up(totals, parts[totals.from_us])]
         for from_us, others in (await self._read(incomplete, is_usual=False)).items():
@@ -138,7 +138,7 @@ class _Divider:
 
 
 def _adds_up(whole: Totals, parts: Sequence[Totals]) -> bool:
-    """Returns whether some parts of a period are all that were ever filled.
+    """Returns whether `parts` are all the parts of a period that were ever filled.
 
     A count does not show a part whose samples were withdrawn. And the parts are read later than the
     whole, so a sample that one has gained meanwhile could stand in for that of another.

@@ -105,7 +105,7 @@ async def samples_of_hours(
     hours: Mapping[SeriesHour, Totals],
     last_version: int,
 ) -> tuple[defaultdict[str, Samples], int]:
-    """Returns all samples of some hours by series, from one pass over the twin's history.
+    """Returns all samples of the given hours by series, from one pass over the twin's history.
 
     With them comes the number of corrections of samples up to `last_version`.
 
