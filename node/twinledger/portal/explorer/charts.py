@@ -340,7 +340,7 @@ class Scale(NamedTuple):
     high: float
 
     def widened(self, numbers: Iterable[float], sizes: int) -> "Scale":
-        """Returns a scale with those numbers that lie at most so many of its sizes away."""
+        """Returns a scale widened to the numbers that lie within `sizes` times its size of it."""
         reach = sizes * max(self.high - self.low, *map(abs, self)) or math.inf
         near = [number for number in numbers if self.low - reach <= number <= self.high + reach]
         return Scale(min([self.low, *near]), max([self.high, *near]))

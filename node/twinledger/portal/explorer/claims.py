@@ -1,4 +1,4 @@
-"""The things on pages that can be verified: each with the page's words, and how to prove it.
+"""The claims on pages that can be verified: each with its sentence, and how to prove it.
 
 `proofs/proving` checks a proof from genesis, and `proofs/response_verification` holds it against
 the page.

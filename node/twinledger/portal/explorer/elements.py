@@ -256,7 +256,7 @@ def table(
 
 
 def rest(count: int, classes: str = "note") -> None:
-    """Adds `and 3 more` below a list, if it leaves some out."""
+    """Adds `and 3 more` below a list, if `count` items are left out."""
     if count > 0:
         line(f"and {count:,} more", classes)
 

@@ -1,4 +1,4 @@
-"""The parameter `during` of a page about a period: whose times count, and its field."""
+"""The parameter `during` and its field: limits a period to a custodian's or an owner's times."""
 
 from collections.abc import Sequence
 
@@ -31,7 +31,7 @@ def chosen(visit: Visit) -> Holding:
 
 
 def parameters(holding: Holding) -> list[tuple[str, str]]:
-    """Returns the same as parameters of a ranking in REST."""
+    """Returns `holding` as the query parameters of a REST ranking."""
     given = {"held_by": holding.held_by, "owned_by": holding.owned_by, "group_by": holding.group_by}
     return [(f"twin:{name}", text) for name, text in given.items() if text]
 

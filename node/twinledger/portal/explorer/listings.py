@@ -1,4 +1,4 @@
-"""The text of a rule, with its keywords and constants set off."""
+"""Highlights the keywords and constants in a rule's text."""
 
 import re
 from typing import Final

@@ -39,7 +39,7 @@ class Reading:
     """The numbers of a map at one time, by twin, and the positions if they move.
 
     Attributes:
-        private: Those of its series that are private, each as a twin and a key.
+        private: The private series among the numbers, each as a twin's id and a key.
     """
 
     colour: dict[str, float]

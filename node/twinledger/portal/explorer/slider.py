@@ -1,4 +1,4 @@
-"""The one time slider: from the beginning to now, by effective time. The address keeps it."""
+"""The time slider, from the beginning to now by effective time. The page's URL stores its time."""
 
 from collections.abc import Awaitable, Callable
 from typing import Final
@@ -41,7 +41,7 @@ _ON_PLAY: Final = """(event) => {
 
 
 def round_step_us(span_us: int, steps_max: int) -> int:
-    """Returns the smallest round length of time that divides a span into at most so many steps."""
+    """Returns the smallest round duration that divides a span into at most `steps_max` steps."""
     fitting = (step for step in _ROUND_STEPS_US if step * steps_max >= span_us)
     return next(fitting, -(-span_us // (steps_max * DAY_US)) * DAY_US)
 

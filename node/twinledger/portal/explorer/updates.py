@@ -43,7 +43,7 @@ class Readings(NamedTuple):
 
 
 class Changes(NamedTuple):
-    """The first of some changes of samples, and the number of all."""
+    """The first few changes of samples, and the total number of changes."""
 
     first: Sequence[CorrectedSample] = ()
     total: int = 0
@@ -53,13 +53,13 @@ class Update(NamedTuple):
     """An update as a list shows it.
 
     Attributes:
-        words: Those of the model that its twin had then.
+        words: The vocabulary of the model that its twin had then.
         readings: The samples that it recorded, by series.
         follows: What was recorded before it although it is not dated earlier; or an empty text.
-        retired: Those of the twins that it names which are retired now.
+        retired: The ids of the twins that it names and that are retired now.
         corrects: The samples that it replaced or withdrew.
         corrected: The later corrections of the samples that it wrote.
-        reservation: That of a hand-over's receiver; or an empty text.
+        reservation: The reservation that a hand-over's receiver made; or an empty text.
         private: The private value that it put, once that is opened.
     """
 

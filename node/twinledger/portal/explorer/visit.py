@@ -117,7 +117,7 @@ class Visit:
         return int(text) if text else None
 
     def address(self, **changes: object) -> str:
-        """Returns this page's address with some parameters changed; None removes one."""
+        """Returns this page's address with the parameters in `changes`; None removes one."""
         return elements.address(self.request.scope["path"], self.parameters | changes)
 
     def remember(self, **changes: str | None) -> None:
@@ -169,7 +169,7 @@ class Visit:
                 self.follow(region.keep_up)
 
     async def reload_after_loss(self, series: Iterable[tuple[str, str]]) -> None:
-        """Has the page loaded anew once the principal loses private samples of some twins' keys.
+        """Has the page loaded anew once the principal loses private samples of any of `series`.
 
         That ends its dialogs, scales and prepared downloads, which follow nothing by themselves.
         """

@@ -1,4 +1,4 @@
-"""Reads and writes what a buyer lets the labels of former owners show.
+"""Reads and writes a buyer's choice of what labels printed by former owners may show.
 
 The choice is on the ledger (``portal.public.label_choice``), so none of this needs a mirror.
 """

@@ -54,7 +54,7 @@ class PublishedValue:
         key: Its leaf.
         label: The model's name for it.
         twins: The number of twins that have it now.
-        too_large: Those of them whose value is, by its text, too large for a page.
+        too_large: The number of those twins whose value is, by its text, too large for a page.
         other_form: The twins that have it field by field, or inside a larger value.
     """
 

@@ -291,7 +291,7 @@ class _Reader:
                     yield PublicPart(self._part(record, of_part), relationship, leaf)
 
     def _part(self, record: TwinRecord, publication: Publication) -> PublicTwin:
-        """Returns a part with its first few values. Those that are trouble come first."""
+        """Returns a part with its first few values. Values that signal trouble come first."""
         marked = {mark.key for mark in marks.of_twins(self._view, [record.twin_id])[record.twin_id]}
         stated = [
             value
@@ -357,7 +357,7 @@ class _Reader:
 
 
 def _is_among(value: CanonicalValue, texts: list[str]) -> bool:
-    """Returns whether a value is one of some that were typed: `ok`, `false`, `0` or `0.0`."""
+    """Returns whether a value equals one of the typed `texts`: `ok`, `false`, `0` or `0.0`."""
     if isinstance(value, str):
         return value in texts
     own = json.dumps(value_to_json(value))

@@ -1,4 +1,4 @@
-"""An edition as JSON. Programs rely on it, so fields are only ever added (docs/publishing.md)."""
+"""Renders a public page as JSON. Programs use it, so fields are only added (docs/publishing.md)."""
 
 from typing import Any
 
@@ -20,7 +20,7 @@ def proof_suffix(edition: Edition) -> str:
 
 
 def document(edition: Edition, languages: tuple[str, ...]) -> dict[str, Any]:
-    """Returns the JSON of an edition, with labels in the first of some languages that exists."""
+    """Returns the JSON of an edition, with labels in the first of `languages` that exists."""
     content, settings = edition.content, edition.settings
     words = Words(content.twin, languages)
     parts = [

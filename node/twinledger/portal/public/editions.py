@@ -1,4 +1,4 @@
-"""Caches what visitors are shown, and gives each page the proof of exactly that.
+"""Caches editions (what a public page shows at one time), and gives each its matching proof.
 
 An *edition* is a twin's content at one moment, which all visitors get for a second. It names its
 proof by a random *ticket*. So Verify works minutes later although the twin has changed, and nobody

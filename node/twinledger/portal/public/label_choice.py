@@ -1,4 +1,4 @@
-"""What an owner lets the labels show that other members printed for its twins.
+"""An owner's choice of what is shown by the labels that other members printed for its twins.
 
 A label leads to the mirror of the company that printed it, also after a sale. So the owner's choice
 must reach that mirror through the ledger. It is a JSON text in one property of an ordinary twin of

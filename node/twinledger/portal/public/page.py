@@ -1,4 +1,4 @@
-"""An edition as HTML. All text passes through `_element`, which escapes it.
+"""Renders a public page as HTML. All text passes through `_element`, which escapes it.
 
 The attributes that begin with ``data-`` tell ``static/verify.js`` which proven fact an element
 shows. Addresses are relative, so the page works under any host and sub-path.
@@ -93,7 +93,7 @@ def notice(heading: str, advice: str) -> str:
 
 
 def render(edition: Edition, languages: tuple[str, ...]) -> str:
-    """Returns a twin's page, with labels in the first of some languages that its model has."""
+    """Returns a twin's page, with labels in the first of `languages` that its model has."""
     words = Words(edition.content.twin, languages)
     twin_id = words.twin.record.twin_id
     twins = (words.twin, *(part.twin for part in edition.content.parts))

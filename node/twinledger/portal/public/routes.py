@@ -1,4 +1,4 @@
-"""The few addresses of the public server.
+"""The HTTP routes of the public server.
 
 A wrong code is refused before any work, and with the very answer of a twin that has no page. Errors
 have fixed texts, because their details may name the database, the node or a twin.

@@ -60,7 +60,7 @@ class PublicServer:
 
     Attributes:
         url: The beginning of their addresses; None while none is served.
-        problem: The reason why none is served although some should be; None if there is none.
+        problem: The reason why no page is served although pages are published; or None.
     """
 
     def __init__(self, mirror: Mirror, folder: Path, database_url: str) -> None:

@@ -73,7 +73,7 @@ class Text(NamedTuple):
 
 
 def languages_of(accept_language: str) -> tuple[str, ...]:
-    """Returns the first languages of that header in lower case, the preferred one first."""
+    """Returns the first languages of an Accept-Language header in lower case, by preference."""
     entries = filter(None, map(_LANGUAGE.fullmatch, accept_language[:200].lower().split(",")))
     weighted = [((entry[2] or "1").rstrip("0."), entry[1]) for entry in entries]
     weighted.sort(key=lambda pair: pair[0], reverse=True)

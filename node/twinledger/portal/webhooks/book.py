@@ -1,4 +1,4 @@
-"""Keeps a running webhook's cursor: makes each change of it, and stores it."""
+"""Changes the cursor of a running webhook, and stores it."""
 
 import hashlib
 import logging
@@ -84,7 +84,7 @@ class Book:
         self.save()
 
     def span(self, number: int | None) -> Span:
-        """Returns the events that are left, of which there must be some."""
+        """Returns the span of the events that are left to send. There must be such a span."""
         span = self.cursor.span(number)
         if span is None:
             raise LedgerError(Code.INTERNAL, f"webhook {self._name} has nothing left to send")
@@ -142,7 +142,7 @@ class Book:
     def note_accepted(self, delivery: Delivery, maybe_sent: Position) -> None:
         """Notes an event of the chain that was accepted in its turn.
 
-        Those that have passed it must come again. So must their successors up to `maybe_sent`,
+        Events that overtook it must be sent again. So must their successors up to `maybe_sent`,
         which the receiver may have from before a kill.
         """
         early = self.span(None).early_of(delivery.kind)

@@ -95,7 +95,7 @@ class StoredCursor:
         early: As in `Span`.
         entries_made: The number of the newest entry.
         gone: The hash of the address that has answered 410.
-        marks: Those of the public and the private alarms; none unless it gets alarms.
+        marks: The marks of the public and the private alarms; none unless it gets alarms.
         salt: It masks the ids of private alarms.
         held_height: The mirror's height while it stops before what it may no longer read.
         skips_through: The operator has let it pass such events up to this block.

@@ -53,7 +53,7 @@ class _Doubt:
         offers: How many offers were due.
         in_turn: The position up to which later events were offered one by one. It starts over at
             the end, because the receiver may have been mended.
-        leapt: The same for the leaps to each kind of event.
+        leapt: For each kind of event, the position that the leaps to that kind have reached.
         last_leaps: The number of the last leap to each kind.
         started_over: The kinds whose leaps have reached the end. They then skip no event.
         types: The types that were offered.

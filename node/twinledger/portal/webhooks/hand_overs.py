@@ -1,4 +1,4 @@
-"""Tells of hand-overs and reports, also the giver, from whom a hand-over may hide the twin.
+"""Makes the events of hand-overs and reports, also for a giver who can no longer see the twin.
 
 As in `transfers`, the giver's identity gets the event if the twin's rules let it read a part just
 before. Anybody else gets it by the rights of the moment.
@@ -39,7 +39,7 @@ class Passage(NamedTuple):
 
 
 def between(view: View, cursor: Cursor, end: Cursor, *conditions: Sql) -> Iterator[Passage]:
-    """Yields those after one cursor and through another, ignoring rights."""
+    """Yields the hand-overs and reports after `cursor` and through `end`, ignoring rights."""
 
     def within(table: Table) -> tuple[Sql, ...]:
         position = tuple_(table.c.height, table.c.transaction_index)

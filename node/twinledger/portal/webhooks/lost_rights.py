@@ -199,7 +199,7 @@ def _updates_after(cursor: Cursor, height: int, kinds: Sequence[EventKind] | Non
 
 
 def _with_changed_rights(view: View, twin_ids: set[str], height: int) -> set[str]:
-    """Returns those twins on which the reader's rights may have changed in or after a block."""
+    """Returns the twins on which the reader's rights may have changed in or after a block."""
     version, change = schema.record_versions.c, schema.changes.c
     written = select(version.key).where(version.height >= height)
     is_fleet = version.key.between(FLEETS, FLEETS + AFTER_ALL_KEYS)

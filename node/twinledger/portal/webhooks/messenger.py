@@ -103,7 +103,7 @@ class Messenger(Runner):
         return pause_s
 
     async def _serve_others(self, informed: list[Deferral]) -> float | None:
-        """Serves those who are not deferred. The `informed` have just had nothing left to hear."""
+        """Serves the recipients that are not deferred. `informed` have just caught up."""
         if (rest_s := self._resting_until_s - self._mirror.clock_s()) > 0:
             return rest_s
         book, cursor = self._book, self._book.cursor

@@ -1,4 +1,4 @@
-"""An operator's work on webhooks, from outside the mirror's process. No mirror needs to run."""
+"""The operator's actions on webhooks. They run in their own process, and need no running mirror."""
 
 from collections.abc import Sequence
 from contextlib import aclosing

@@ -1,4 +1,4 @@
-"""The raised events that are a part of no alarm with a state, so that only the chain tells of them.
+"""Finds the raised events that belong to no alarm with a state. Only the chain reports these.
 
 Devices and people raise most of them. A rule's event is one too if that rule keeps no episodes on
 its twin, as a `derive` does not. That is known only once the mirror has taken in its block.

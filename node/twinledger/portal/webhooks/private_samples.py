@@ -71,7 +71,7 @@ def _is_named(view: View, collection: str) -> bool:
 
 
 def _may_hold(view: View, segment: CommitSegment, twin_ids: Iterable[str]) -> bool:
-    """Returns whether a segment's range has a binding of some twins that the reader may read."""
+    """Returns whether a segment's range has a binding of `twin_ids` that the reader may read."""
     first, last = key_range(segment.root)
     return any(
         collection == segment.collection and slot_of(first) <= slot <= last

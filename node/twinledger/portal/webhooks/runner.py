@@ -1,4 +1,4 @@
-"""What both forms of a webhook share: the loop, its pauses, its cursor and its report."""
+"""The loop, pauses, cursor and report shared by webhooks that post events and that tell people."""
 
 import asyncio
 import logging
@@ -84,7 +84,7 @@ class Surroundings:
 
 
 def backoff_s(failures: int, retry_after_s: float) -> float:
-    """Returns the pause after so many failures in a row."""
+    """Returns the pause after `failures` failures in a row."""
     longest_s: float = min(BACKOFF_S_MAX, BACKOFF_S_MIN * 2 ** min(failures - 1, 16))
     jittered_s = random.uniform(longest_s / 2, longest_s)  # noqa: S311 - it is no secret
     return max(jittered_s, min(retry_after_s, RETRY_AFTER_S_MAX))

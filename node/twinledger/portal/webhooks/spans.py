@@ -103,7 +103,7 @@ class Selection:
 
     @classmethod
     def of(cls, hook: Hook) -> Self:
-        """Returns those of a webhook."""
+        """Returns a webhook's selection."""
         return cls(hook.entry.identity, hook.entry.events, hook.twin_ids, hook.prefix)
 
 
@@ -144,8 +144,8 @@ class Span:
     """The events that are yet to be sent.
 
     Attributes:
-        position: They follow it.
-        through: They end with it; None if they never end.
+        position: The position just before the first event.
+        through: The position of the last event; None if the span has no end.
         noticed_height: The receiver was told that events up to this block may be missing.
         debt: Only events that are set aside have it.
         early: At most one for each kind of event.

@@ -56,7 +56,7 @@ class Outcomes:
         self._unadmitted = 0
         """The number of transactions that are queued, being admitted, or in `_in_blocks`."""
         self._in_blocks = list[tuple[int, TransactionId, int, Location]]()
-        """Those that are on the ledger, and whose outcomes are yet to be read."""
+        """The transactions that are on the ledger, and whose outcomes are yet to be read."""
         self._subscribed: dict[int, tuple[TransactionId, Callable[[Outcome], None]]] = {}
         self._certifying: dict[int, tuple[int, Callable[[], None]]] = {}
         self._results: list[Result] = []

@@ -57,7 +57,7 @@ def _properties(state: ChainReader, member: str) -> Iterator[tuple[str, str]]:
 
 
 def _series(state: ChainReader, member: str) -> Iterator[tuple[str, str]]:
-    """Does the same for the private series of the twins that it owns, or of which it reads one."""
+    """Yields the private series, with their twins, of twins that a member owns or reads one of."""
     collections = (Collection.decode(raw) for _, raw in _bounded(state.scan(COLLECTIONS)))
     held = {
         collection.id for collection in collections if member in named_holders(collection.readers)

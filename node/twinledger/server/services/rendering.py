@@ -135,7 +135,7 @@ def summary_message(twin: TwinRecord) -> twin_service_pb2.Twin:
 
 
 def twin_message(twin: TwinRecord, leaves: Iterable[tuple[bytes, bytes]]) -> twin_service_pb2.Twin:
-    """Renders a twin with some of its leaves, each given as its key and its record.
+    """Renders a twin with `leaves`, each given as its key and its record.
 
     One leaf at a time, within the limits of the read: a byte of a record can be an item of a list,
     so the leaves that a read may scan can take minutes and gigabytes to render.
@@ -156,7 +156,7 @@ def twin_message(twin: TwinRecord, leaves: Iterable[tuple[bytes, bytes]]) -> twi
 def _add_property(
     twin: twin_service_pb2.Twin, item: Property, origins: dict[Origin, twin_service_pb2.Origin]
 ) -> None:
-    """Renders a property in place. Those of one write share the message of their origin."""
+    """Renders a property in place. Properties of one write share their origin's message."""
     origin = origins.get(item.origin)
     if origin is None:
         origin = origins[item.origin] = origin_message(item.origin)

@@ -50,7 +50,7 @@ class SegmentService:
     async def get_write_terms(
         self, request: write_terms_pb2.GetWriteTermsRequest, caller: Caller
     ) -> write_terms_pb2.GetWriteTermsResponse:
-        """Returns what a writer must know of some series."""
+        """Returns what a writer must know of the requested series."""
         await self.holdings.fresh(request.since)
         caller.recheck()
         return await self.holdings.check(
@@ -83,7 +83,7 @@ class SegmentService:
     async def find_open_legs(
         self, request: write_terms_pb2.FindOpenLegsRequest, caller: Caller
     ) -> write_terms_pb2.FindOpenLegsResponse:
-        """Returns the times that some legs would give to the wrong former owner."""
+        """Returns the times that the requested legs would give to the wrong former owner."""
         await self.holdings.fresh()
         caller.recheck()
         no_series = write_terms_pb2.GetWriteTermsRequest()

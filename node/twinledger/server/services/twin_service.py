@@ -433,7 +433,7 @@ def _twins_among(state: ChainReader, request: pb.ListTwinsRequest) -> Iterator[T
 
 
 def _twins_naming(state: ChainReader, request: pb.ListTwinsRequest) -> Iterator[TwinRecord]:
-    """Yields the twins whose policy has a party's name, and some others at which a page may end."""
+    """Yields the twins whose policy has a party's name, and other twins at which a page may end."""
     if len(request.sign_off_parties) > _PARTIES_ASKED_MAX:
         raise LedgerError(Code.BAD_REQUEST, f"at most {_PARTIES_ASKED_MAX} sign_off_parties")
     asked = [party.encode() for party in request.sign_off_parties]

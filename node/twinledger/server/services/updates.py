@@ -110,6 +110,6 @@ def _size(updates: Iterable[Sendable]) -> int:
 def stored_updates(
     block: StoredBlock, indexes: Container[int] | None = None
 ) -> Iterator[pb.TwinUpdate]:
-    """Yields the updates made by all or some of a stored block's transactions, in chain order."""
+    """Yields the updates of a stored block's transactions (all, or `indexes`) in chain order."""
     transactions = executed_transactions(block.payload, len(block.receipts))
     return updates_of(BlockHeader.decode(block.header), transactions, block.receipts, indexes)

@@ -1,4 +1,4 @@
-"""Errors and findings for somebody in a browser, who has no command line to follow their advice."""
+"""Shows errors and findings in a browser, where advice for the command line is of no use."""
 
 import re
 from typing import Final

@@ -1,4 +1,4 @@
-"""Finds what waits for one identity, by its rights on the ledger. It runs within a query.
+"""Finds the items of an identity's inbox, by its rights on the ledger. It runs within a query.
 
 Every page shows the count, so each list is short, and so is the search for it.
 """

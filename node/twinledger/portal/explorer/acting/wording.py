@@ -1,4 +1,4 @@
-"""Operations and their effects for people: in the model's words, and with every value whole."""
+"""Describes operations and their effects in the model's words, with no value rounded or cut."""
 
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Turns a value into the texts of a form's fields, and the texts that were changed back."""
+"""Converts a value to the texts of a form's fields, and edited texts back to a value."""
 
 import json
 import math

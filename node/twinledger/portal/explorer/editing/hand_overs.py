@@ -1,4 +1,4 @@
-"""The forms that hand a twin's thing over, and that report it lost."""
+"""The forms that hand a twin's physical item over, and that report it lost."""
 
 import secrets
 from functools import partial

@@ -1,4 +1,4 @@
-"""The options of an import as fields, and its messages with their labels in place of options."""
+"""Shows an import's options as form fields, and names them by their labels in its messages."""
 
 import re
 from collections.abc import Collection, Mapping, Sequence
@@ -125,7 +125,7 @@ def in_words(message: str) -> str:
 
 
 def add_fields(keys: Collection[str], texts: forms.Fields, columns: Sequence[str] = ()) -> None:
-    """Adds the fields of some options, with what was entered before, and a table's columns."""
+    """Adds a field for each option in `keys`, filled from `texts` and offering `columns`."""
     with elements.line(classes="options"):
         for key in keys:
             (label, example, choices), text = OPTIONS[key], texts.get(key, "")
@@ -141,7 +141,7 @@ def add_fields(keys: Collection[str], texts: forms.Fields, columns: Sequence[str
 
 
 def texts_of(options: Options) -> dict[str, str]:
-    """Returns what the fields of some options hold."""
+    """Returns `options` as the texts of their fields."""
     if "reason" in options:  # one field stands for --correct and --reason
         options = {**options, "correct": options["reason"]}
     return {

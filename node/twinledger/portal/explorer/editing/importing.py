@@ -380,7 +380,7 @@ def _problem(error: LedgerError) -> None:
 
 
 def _lines(lines: list[str], aligned: Collection[str] = ()) -> None:
-    """Adds lines of text. Those that are aligned as a table scroll instead of wrapping."""
+    """Adds lines of text. The lines in `aligned` form a table, and scroll instead of wrapping."""
     with elements.line(classes="plan"):
         for is_table, part in groupby(lines[:_LINES_MAX], aligned.__contains__):
             with Tag("div", "first-rows", tabindex=0) if is_table else nullcontext():

@@ -1,4 +1,4 @@
-"""The elements of a value's fields."""
+"""The input elements with which a form edits a value."""
 
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager

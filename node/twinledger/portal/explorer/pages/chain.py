@@ -1,4 +1,4 @@
-"""Blocks and transactions."""
+"""The pages of blocks and transactions."""
 
 from collections import Counter
 from typing import Final
@@ -95,7 +95,7 @@ async def show_block(visit: Visit) -> None:
 
 
 def signatures_text(block: BlockSummary, head: tuple[int, tuple[str, ...]] | None) -> str:
-    """Says who signed which block. Those who signed a later one may have joined after this one."""
+    """Says who signed which block. A later block's signers may have joined after this one."""
     if head is None:
         return f"This block or a later one is signed by {phrases.listing(block.certified_by)}."
     height = head[0]
@@ -244,7 +244,7 @@ async def _consequences(visit: Visit, transaction_id: bytes) -> None:
 
 
 def _updates(view: View, transaction: Transaction, indexes: range) -> dict[int, updates.Update]:
-    """Returns the readable updates among some operations, by their index."""
+    """Returns the readable updates of the operations at `indexes`, by their index."""
     entries = history.of_transaction(view, transaction.height, transaction.index, indexes)
     return {
         update.entry.update.operation_index: update for update in updates.described(view, entries)

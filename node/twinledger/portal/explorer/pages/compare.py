@@ -152,7 +152,7 @@ def _comparable(view: View, where: Filter, held: Sequence[Quantity]) -> list[_Ch
 
 
 def _usual_quantity(quantities: Sequence[_Choice]) -> _Choice:
-    """Prefers one whose units convert, and then a rate."""
+    """Returns the default quantity. Prefers a quantity whose units convert, and then a rate."""
     return max(quantities, key=lambda choice: (choice.converts, choice.is_rate))
 
 

@@ -1,4 +1,4 @@
-"""Corrections in words: on their own rows, on those that they correct, and on the work of rules."""
+"""The sentences about corrected readings, shown beside updates and beside what rules did."""
 
 from collections.abc import Sequence
 from typing import Final

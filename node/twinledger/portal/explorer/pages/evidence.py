@@ -1,4 +1,4 @@
-"""Download evidence: a form, then what the file discloses, and only then the file."""
+"""The download of evidence: a form, a summary of what the file discloses, and then the file."""
 
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -1,4 +1,4 @@
-"""Firings of rules as lists that say why each happened."""
+"""Lists the firings of rules, each with its cause."""
 
 from collections.abc import Mapping
 from typing import Final, NamedTuple
@@ -32,7 +32,7 @@ class Listed(NamedTuple):
 
     Attributes:
         models: The words of the twins that it names, by their ids.
-        retired: Those of them that are retired now.
+        retired: The ids of the named twins that are retired now.
     """
 
     firing: ExplainedFiring

@@ -46,7 +46,7 @@ then
 
 
 class _Subjects(NamedTuple):
-    """The names of the models that some rules apply to, and the retired ones of their twins."""
+    """The names of the models that the listed rules apply to, and the rules' retired twins."""
 
     kinds: dict[str, str]
     retired: frozenset[str]

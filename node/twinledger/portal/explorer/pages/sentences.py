@@ -1,4 +1,4 @@
-"""Updates as lists of sentences, and the links between the pages of a list."""
+"""Lists twins' updates as sentences, and adds the links between the pages of a list."""
 
 from collections.abc import Iterator, Sequence
 from typing import Any, Final

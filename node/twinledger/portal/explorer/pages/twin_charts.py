@@ -282,7 +282,7 @@ class ValueChart:
 
 
 def _folded(summary: str, texts: list[str], count: int) -> None:
-    """Adds one line that opens to the first of so many sentences; nothing if there are none."""
+    """Adds one line that opens to the first of `count` sentences; nothing if there are none."""
     if count:
         with elements.details(summary, "chart-fold"):
             for text in texts:

@@ -1,4 +1,4 @@
-"""Where a twin is and has been: a card on its page, and words that the map uses too."""
+"""The card of a twin's position and route, and the captions that the map also uses."""
 
 from typing import Any
 

@@ -115,7 +115,7 @@ def kinds(visit: Visit, choices: Facets) -> None:
 
 
 def model_and_owner(visit: Visit, choices: Facets, *, is_past: bool = False) -> None:
-    """Adds the choices of who has twins to a form, and of a model if `kinds` lacks some."""
+    """Adds the choices of owner and custodian, and of a model if `kinds` cannot link all."""
     model = visit.parameter("model")
     models = model_names(choices)
     owner = visit.parameter("owner")

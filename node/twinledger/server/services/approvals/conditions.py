@@ -142,7 +142,7 @@ class _Alarms:
 
     @staticmethod
     def of(state: ChainReader, twin: TwinRecord) -> "_Alarms":
-        """Returns those of a twin before the search. A private alarm outlasts its rule."""
+        """Returns a twin's alarms as the search starts. A private alarm outlasts its rule."""
         rules = _raising_rules(state, twin)
         is_private = tallies.private_bytes(state, twin.twin_id) > 0
         timed = (series_read_by(rule) for rule in rules if rule.second and rule.second.duration_us)

@@ -40,8 +40,8 @@ class Listed:
 
     Attributes:
         groups: A single alarm is a group of one.
-        retired: Those of their twins that are retired.
-        closable: The twins and names of the open ones that the reader has the right to close.
+        retired: The ids of the alarms' twins that are retired.
+        closable: The twins and names of the open alarms that the reader has the right to close.
         files: The files that came with closings, by the twin and version of each alarm.
         corrections: By the same keys, the sentence for an event without an episode whose reading
             was corrected.

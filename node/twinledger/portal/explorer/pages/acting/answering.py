@@ -1,4 +1,4 @@
-"""Approve and Decline, with all that an approver agrees to: the changes, and rules that follow."""
+"""The buttons Approve and Decline, and the changes and rules that an approver agrees to."""
 
 from collections import defaultdict
 from functools import partial
@@ -65,7 +65,7 @@ def add_following(listed: list[Following], *, names_twins: bool = True) -> None:
 
 
 def add_texts(listed: list[Following]) -> None:
-    """Adds those rules whole."""
+    """Adds the full text of each rule that comes with the twins."""
     for followed_rule in listed:
         if followed_rule.version:
             elements.line(f"{followed_rule.name} comes with {some(followed_rule.twin_ids)}", "name")

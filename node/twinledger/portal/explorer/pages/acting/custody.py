@@ -1,4 +1,4 @@
-"""The card that says who has a twin's thing and who had it, with the buttons that change that."""
+"""The card of a twin's present and past custodians, with the buttons that change its custody."""
 
 from collections.abc import Mapping
 from functools import partial

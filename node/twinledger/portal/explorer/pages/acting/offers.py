@@ -1,4 +1,4 @@
-"""A twin that is handed over or sold: who offers what, and in which condition it is."""
+"""Shows the offer of a hand-over or sale: who offers which twins, and in which condition."""
 
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple

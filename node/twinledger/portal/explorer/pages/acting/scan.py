@@ -1,4 +1,4 @@
-"""The page to which a label leads: it opens the hand-over that waits, or else the twin."""
+"""The page that a scanned label opens. It leads to a pending hand-over, or else to the twin."""
 
 import re
 from typing import Final
