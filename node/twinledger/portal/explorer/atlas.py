@@ -61,7 +61,8 @@ def locality(point: Point) -> str:
 
 def coordinates(point: Point, decimals: int = 12) -> str:
     """Returns `51.3167° N, 9.5° E`."""
-    sides = (point[1], "NS"), (point[0], "EW")
+    longitude, latitude = point
+    sides = (latitude, "NS"), (longitude, "EW")
     return ", ".join(
         f"{abs(degrees):.{decimals}f}".rstrip("0").rstrip(".")
         + f"°\N{NO-BREAK SPACE}{letters[degrees < 0]}"
@@ -124,9 +125,11 @@ def _outlines() -> list[tuple[list[int], _Box]]:
 
 def _offset_km(origin: Point, point: Point) -> Point:
     """Returns how far east and north a point lies from another that is close by."""
-    east = (point[0] - origin[0] + 180) % 360 - 180
-    squeeze = math.cos(math.radians((origin[1] + point[1]) / 2))
-    return east * squeeze * KM_PER_DEGREE, (point[1] - origin[1]) * KM_PER_DEGREE
+    origin_longitude, origin_latitude = origin
+    longitude, latitude = point
+    east = (longitude - origin_longitude + 180) % 360 - 180
+    squeeze = math.cos(math.radians((origin_latitude + latitude) / 2))
+    return east * squeeze * KM_PER_DEGREE, (latitude - origin_latitude) * KM_PER_DEGREE
 
 
 @cache
@@ -139,7 +142,8 @@ def _towns() -> list[Town]:
 def _towns_by_cell() -> dict[tuple[int, int], list[Town]]:
     cells = defaultdict(list)
     for town in _towns():
-        cells[round(town.point[0]) % 360, round(town.point[1])].append(town)
+        longitude, latitude = town.point
+        cells[round(longitude) % 360, round(latitude)].append(town)
     return cells
 
 

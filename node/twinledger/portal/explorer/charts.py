@@ -391,13 +391,14 @@ def _limit(steps: Sequence[LimitStep], scale: Scale, span_us: tuple[int, int]) -
     """Returns a dashed line with its label above its end."""
     data = list[dict[str, Any]]()
     end = dict[str, Any]()
-    ends_us = [*(step.time_us for step in steps[1:]), span_us[1]]
+    from_us, to_us = span_us
+    ends_us = [*(step.time_us for step in steps[1:]), to_us]
     for (time_us, number, label), end_us in zip(steps, ends_us, strict=True):
-        times_us = max(time_us, span_us[0]), min(end_us, span_us[1])
-        if times_us[0] <= times_us[1]:
+        left_us, right_us = max(time_us, from_us), min(end_us, to_us)
+        if left_us <= right_us:
             drawn = None if number is None else scale.pinned(_bounded(number))
             text = label if drawn == number else label + _OFF_SCALE
-            data += [{"value": [end_time_us / 1000, drawn, "", text]} for end_time_us in times_us]
+            data += [{"value": [at_us / 1000, drawn, "", text]} for at_us in (left_us, right_us)]
             end = end if number is None else data[-1]
     end["label"] = {"show": True}
     return {
@@ -416,10 +417,11 @@ def _limit(steps: Sequence[LimitStep], scale: Scale, span_us: tuple[int, int]) -
 
 def _spans(spans: Iterable[Span], span_us: tuple[int, int], script: str) -> dict[str, Any]:
     """Returns a series that a script draws from the parts of spans that lie within the chart."""
+    from_us, to_us = span_us
     parts = [
-        ([max(span.from_us, span_us[0]) / 1000, min(span.to_us, span_us[1]) / 1000], span.label)
+        ([max(span.from_us, from_us) / 1000, min(span.to_us, to_us) / 1000], span.label)
         for span in spans
-        if span.from_us <= span_us[1] and span.to_us > span_us[0]
+        if span.from_us <= to_us and span.to_us > from_us
     ]
     return {
         "type": "custom",

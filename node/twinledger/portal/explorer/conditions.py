@@ -18,17 +18,27 @@ from twinledger.portal.explorer import elements, vocabulary, words
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.vocabulary import Vocabulary
 
+
+class _CalmText(NamedTuple):
+    """What a page says of a twin that needs no attention."""
+
+    headline: str
+    explanation: str
+
+
 _CALM: Final = {
-    Calm.RETIRED: ("Retired", "It takes no more changes."),
-    Calm.HIDDEN: (
+    Calm.RETIRED: _CalmText("Retired", "It takes no more changes."),
+    Calm.HIDDEN: _CalmText(
         "Condition hidden",
         "You may not read all of its alarms and values. Ask its owner.",
     ),
-    Calm.NOT_CHECKED: ("Not checked", "Some readings are not checked for you, or not yet."),
-    Calm.EMPTY: ("No readings", "So its rules cannot raise an alarm about them."),
-    Calm.STALE: ("No recent readings", "Check its device, or upload its readings."),
-    Calm.UNWATCHED: ("Not watched", "It has no open alarm, and no rule that raises one."),
-    Calm.CLEAR: ("No open alarm", "A rule watches it."),
+    Calm.NOT_CHECKED: _CalmText(
+        "Not checked", "Some readings are not checked for you, or not yet."
+    ),
+    Calm.EMPTY: _CalmText("No readings", "So its rules cannot raise an alarm about them."),
+    Calm.STALE: _CalmText("No recent readings", "Check its device, or upload its readings."),
+    Calm.UNWATCHED: _CalmText("Not watched", "It has no open alarm, and no rule that raises one."),
+    Calm.CLEAR: _CalmText("No open alarm", "A rule watches it."),
 }
 _REPORTS: Final = {"lost": "Reported lost", "unanswered": "Custodian does not answer"}
 _COMPARISONS: Final = {
@@ -141,7 +151,7 @@ def headline(twin: Described) -> str:
     if names := [words.relationship(alarm.newest.name) for alarm in condition.alarms]:
         more = " and more" if condition.has_more else ""
         parts.append(f"Alarm: {', '.join(names)}{more}")
-    return " · ".join(map(capital, parts)) or _CALM[condition.calm][0]
+    return " · ".join(map(capital, parts)) or _CALM[condition.calm].headline
 
 
 def cause(alarm: RaisedAlarm, trigger: Trigger) -> str:
@@ -242,7 +252,7 @@ def _state(twin: Described) -> str:
 
 def mark(twin: Described) -> Tag:
     """Adds the headline with an icon, which differs for each state. Its tooltip says more."""
-    title = " ".join(causes(twin)) or _CALM[twin.condition.calm][1]
+    title = " ".join(causes(twin)) or _CALM[twin.condition.calm].explanation
     return Tag("span", "state", headline(twin), data_state=_state(twin), title=title)
 
 
@@ -267,7 +277,9 @@ def banner(twin: Described) -> None:
     """Adds the top of a twin's page. The caller adds its open alarms."""
     calm = twin.condition.calm
     Tag("h2", "state", headline(twin), data_state=_state(twin))
-    advice = [_CALM[calm][1]] if not twin.condition.is_troubled or calm is Calm.HIDDEN else []
+    advice = (
+        [_CALM[calm].explanation] if not twin.condition.is_troubled or calm is Calm.HIDDEN else []
+    )
     elements.line(" ".join([*causes(twin, of_alarms=False), *advice, holder(twin)]))
     if step := next_step(twin):
         elements.line(f"Next: {step}", "name")

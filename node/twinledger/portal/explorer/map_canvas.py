@@ -237,8 +237,10 @@ class MapCanvas(Element, component="map_canvas.js"):
 
     def _project(self, point: Point) -> Point:
         """Returns a position around (0, 0) in a picture of size 1, with y downwards."""
-        x = (point[0] - self._middle[0]) * self._squeeze
-        y = self._middle[1] - point[1]
+        longitude, latitude = point
+        middle_longitude, middle_latitude = self._middle
+        x = (longitude - middle_longitude) * self._squeeze
+        y = middle_latitude - latitude
         return round(x / self._length, 7), round(y / self._length, 7)
 
     def _projected(self, positions: Mapping[str, Point]) -> list[Point | None]:

@@ -136,7 +136,9 @@ def _summary(key: str, samples: list[tuple[int, CanonicalValue]]) -> Readings:
     samples.sort(key=itemgetter(0))
     numbers = [x for _, x in samples if isinstance(x, int | float) and not isinstance(x, bool)]
     extremes = (min(numbers), max(numbers)) if numbers else None
-    return Readings(key, len(samples), samples[0][0], *samples[-1], extremes)
+    first_us, _ = samples[0]
+    last_us, last_value = samples[-1]
+    return Readings(key, len(samples), first_us, last_us, last_value, extremes)
 
 
 def _follows(view: View, update: TwinUpdate, readings: tuple[Readings, ...]) -> str:

@@ -23,7 +23,8 @@ from twinledger.mirror.graphs.layout import Point
 from twinledger.portal.explorer import atlas, viewer_zone
 
 _SPANS: Final = (("year", 365 * DAY_US), ("day", DAY_US), ("hour", HOUR_US), ("minute", MINUTE_US))
-_PLAIN_NUMBERS: Final = (1e-4, 1e15)
+_PLAIN_NUMBER_MIN: Final = 1e-4
+_PLAIN_NUMBER_LIMIT: Final = 1e15
 _DIGITS: Final = range(3, 8)
 """Beyond seven, a number that a device held in 32 bits has only noise."""
 _NAMED_MAX: Final = 3
@@ -44,7 +45,7 @@ def number(figure: float) -> str:
     """
     if isinstance(figure, int) or figure == 0:
         return f"{int(figure):,}"
-    if not _PLAIN_NUMBERS[0] <= abs(figure) < _PLAIN_NUMBERS[1]:
+    if not _PLAIN_NUMBER_MIN <= abs(figure) < _PLAIN_NUMBER_LIMIT:
         return f"{figure:.3g}"
     exponent = math.floor(math.log10(abs(figure)))
     for digits in _DIGITS:

@@ -14,7 +14,7 @@ import time
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from cachetools import FIFOCache
 
@@ -104,6 +104,11 @@ class Edition:
         return self.read_at_us - self.current_at_us > STALE_US
 
 
+class _CacheEntry(NamedTuple):
+    cached_at_us: int
+    edition: Edition | Blank | None
+
+
 class Editions:
     """The editions and tickets of one server, for one event loop.
 
@@ -127,9 +132,7 @@ class Editions:
         self._now_us = now_us
         self.confirmed = (0, 0)
         self._settings: PublicSettings | None = None
-        self._editions: FIFOCache[TwinId, tuple[int, Edition | Blank | None]] = FIFOCache(
-            EDITIONS_MAX
-        )
+        self._editions: FIFOCache[TwinId, _CacheEntry] = FIFOCache(EDITIONS_MAX)
         self._tickets: FIFOCache[str, Ticket] = FIFOCache(TICKETS_MAX)
         self._fetched: FIFOCache[str, Ticket] = FIFOCache(PROOF_BYTES_MAX, _proof_bytes)
         self._reads = ConcurrencyLimiter("visitors", 1, 1, _WAITING_S, own_member=_VISITOR)
@@ -160,7 +163,7 @@ class Editions:
             LedgerError: OVERLOADED, or an error of the database.
         """
         if self._is_cached(twin_id):
-            return self._editions[twin_id][1]
+            return self._editions[twin_id].edition
         with await self._reads.take(f"{_VISITOR}/{visitor}"):
             while not self._is_cached(twin_id) and (settings := self._settings):
                 await asyncio.sleep(self._read_at_s + 1 / READS_PER_S - time.monotonic())
@@ -170,7 +173,7 @@ class Editions:
                     if isinstance(content, PublicContent):
                         return self._keep(twin_id, self._edit(content, settings, confirmed))
                     return self._keep(twin_id, content)
-            return self._editions[twin_id][1] if self._settings else None
+            return self._editions[twin_id].edition if self._settings else None
 
     def prepare_proof(self, edition: Edition, visitor: str) -> None:
         """Begins to fetch an edition's proof if its values may change soon, and there is room."""
@@ -209,7 +212,7 @@ class Editions:
 
     def _is_cached(self, twin_id: TwinId) -> bool:
         entry = self._editions.get(twin_id)
-        return entry is not None and 0 <= self._now_us() - entry[0] < EDITION_US
+        return entry is not None and 0 <= self._now_us() - entry.cached_at_us < EDITION_US
 
     def _read(self, settings: PublicSettings, twin_id: TwinId) -> PublicContent | Blank | None:
         with self._database.reading(_READ_S) as connection:
@@ -246,7 +249,7 @@ class Editions:
         return ticket
 
     def _keep(self, twin_id: TwinId, edition: Edition | Blank | None) -> Edition | Blank | None:
-        self._editions[twin_id] = self._now_us(), edition
+        self._editions[twin_id] = _CacheEntry(self._now_us(), edition)
         return edition
 
     async def _fetch_early(self, ticket: Ticket, visitor: str) -> None:

@@ -74,8 +74,9 @@ class Text(NamedTuple):
 
 def languages_of(accept_language: str) -> tuple[str, ...]:
     """Returns the first languages of an Accept-Language header in lower case, by preference."""
-    entries = filter(None, map(_LANGUAGE.fullmatch, accept_language[:200].lower().split(",")))
-    weighted = [((entry[2] or "1").rstrip("0."), entry[1]) for entry in entries]
+    matches = filter(None, map(_LANGUAGE.fullmatch, accept_language[:200].lower().split(",")))
+    entries = (match.groups() for match in matches)
+    weighted = [((weight or "1").rstrip("0."), language) for language, weight in entries]
     weighted.sort(key=lambda pair: pair[0], reverse=True)
     return tuple(language for weight, language in weighted if weight)[:_LANGUAGES_MAX]
 
@@ -216,11 +217,10 @@ class Words:
         """Returns the language and the text of the display name that suits the visitor best."""
         texts = [(text.language.lower(), text.text) for text in labels.display_name]
         for wanted in (*self.languages, "en"):
-            alike = [
-                text for text in texts if text[0].partition("-")[0] == wanted.partition("-")[0]
-            ]
+            primary = wanted.partition("-")[0]
+            alike = [(tag, text) for tag, text in texts if tag.partition("-")[0] == primary]
             if alike:
-                return next((candidate for candidate in alike if candidate[0] == wanted), alike[0])
+                return next(((tag, text) for tag, text in alike if tag == wanted), alike[0])
         return texts[0]
 
 

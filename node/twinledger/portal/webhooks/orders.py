@@ -44,7 +44,8 @@ def waiting(folder: Path, name: str) -> dict[Path, Order]:
     files = []
     with errors_naming(folder), suppress(FileNotFoundError):
         files = os.listdir(folder)  # noqa: PTH208 - it runs for every batch
-    return {
-        folder / match[0]: Order(Action(match[1]), range(int(match[2]), int(match[3])))
-        for match in filter(None, map(form.fullmatch, files))
-    }
+    orders = {}
+    for match in filter(None, map(form.fullmatch, files)):
+        action, start, stop = match.groups()
+        orders[folder / match.string] = Order(Action(action), range(int(start), int(stop)))
+    return orders

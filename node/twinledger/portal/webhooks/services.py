@@ -86,7 +86,8 @@ def server_of(url: str) -> Server:
 
 def _service(url: str, tokens: dict[str, str]) -> Any:
     plugin, options = _parsed(url)
-    allowed = _PLUGINS[plugin][1].split()
+    _, option_names = _PLUGINS[plugin]
+    allowed = option_names.split()
     if options["qsd"].keys() - allowed:
         detail = f"its address may have only the options {', '.join(allowed)}"
         raise LedgerError(Code.CONFIG_INVALID, detail)

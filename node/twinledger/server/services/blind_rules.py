@@ -137,9 +137,9 @@ class BlindRules:
         for along, source in self._around(twin):
             for version in binding_rules(self._state, source):
                 yield from (
-                    read
-                    for read in self._reads(version, along)
-                    if not self._is_private(twin, read[1])
+                    (rule, series)
+                    for rule, series in self._reads(version, along)
+                    if not self._is_private(twin, series)
                 )
 
     def _is_private(self, twin: TwinRecord, series: str) -> bool:
@@ -154,10 +154,8 @@ class BlindRules:
         if twin := find_twin(self._state, TwinId(message.twin_id)):
             decide = self._visibility.access(twin).decide
             caller = self._visibility.reader
-            for version, series in (
-                read for read in self._of_twin(twin) if read[1] in message.series
-            ):
-                if any(
+            for version, series in self._of_twin(twin):
+                if series in message.series and any(
                     decide(caller, permission, series_leaf_key(series)).allowed
                     for permission in Permission
                 ):
@@ -168,7 +166,9 @@ class BlindRules:
             ):
                 if member == self._member and self._is_in_scope(message.twin_id, model, version):
                     yield from (
-                        read for read in self._reads(version, _OWN) if read[1] in message.series
+                        (rule, series)
+                        for rule, series in self._reads(version, _OWN)
+                        if series in message.series
                     )
 
     @cached_property
@@ -180,7 +180,9 @@ class BlindRules:
             accepted.append(
                 (records.version_name(rule, records.Acceptance.decode(raw).version), member)
             )
-        return [acceptance for acceptance in accepted if is_in_force(self._state, acceptance[0])]
+        return [
+            (version, member) for version, member in accepted if is_in_force(self._state, version)
+        ]
 
     def _of_model(self, name: str) -> _Reads:
         """Covers future twins too. With too many twins, it names each rule that might read one."""
@@ -220,9 +222,9 @@ class BlindRules:
                     source.twin_id, source.model, version
                 ):
                     yield from (
-                        read
-                        for read in self._reads(version, along)
-                        if self._is_private(twin, read[1])
+                        (rule, series)
+                        for rule, series in self._reads(version, along)
+                        if self._is_private(twin, series)
                     )
 
     def _is_in_scope(self, twin_id: str, model: str, version: str) -> bool:

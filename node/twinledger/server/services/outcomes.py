@@ -182,7 +182,7 @@ class Outcomes:
             await self._changed.wait()
         count = parts = 0
         while count < len(self._results) and parts < MESSAGE_PARTS:
-            outcome = self._results[count][2]
+            _, _, outcome = self._results[count]
             parts += 1 + (len(outcome.receipt.events) if isinstance(outcome, Settled) else 0)
             count += 1
         known = self._results[:count]

@@ -200,7 +200,7 @@ def without_forged_commands(text: str) -> str:
     The command line completes such commands with the user's options, which makes them look like
     its own advice.
     """
-    return _ADVICE_OR_BACKTICK.sub(lambda part: "'" if part[0] == "`" else part[0], text)
+    return _ADVICE_OR_BACKTICK.sub(lambda match: "'" if match[0] == "`" else match[0], text)
 
 
 def fill_in(text: str, **values: object) -> str:

@@ -204,8 +204,10 @@ def _values(kind: str, message: Any, model: Vocabulary) -> Iterator[Row]:
         named = model.argument(message.name, value)
         is_plain = named in (exact, value) or not words.is_number(value)
         yield Row(model.name(message.name), exact if is_plain else f"{named} ({exact})")
-    elif kind in _OWN_WORDS and (text := getattr(message, _OWN_WORDS[kind][0])):
-        yield Row(_OWN_WORDS[kind][1], f"“{text}”")
+    elif kind in _OWN_WORDS:
+        field_name, label = _OWN_WORDS[kind]
+        if text := getattr(message, field_name):
+            yield Row(label, f"“{text}”")
     elif kind == "relate" and message.HasField("properties"):
         properties = whole(PLAIN, "", from_message(message.properties))
         yield Row(model.relationship(message.name), properties)

@@ -168,8 +168,11 @@ def bounds_us(period: str, now_us: int, zone: tzinfo) -> tuple[int, int]:
     steps = Steps.parse(every, zone)
     earlier = [steps.around(now_us)]
     for _ in range(first):
-        earlier.append(steps.around(earlier[-1][0] - 1))
-    return earlier[first][0], earlier[last][1]
+        start_us, _ = earlier[-1]
+        earlier.append(steps.around(start_us - 1))
+    from_us, _ = earlier[first]
+    _, to_us = earlier[last]
+    return from_us, to_us
 
 
 def usual_period(view: View, key: str, where: Filter, zone: tzinfo) -> tuple[str, int, int]:
@@ -220,7 +223,12 @@ async def _period(visit: Visit, key: str) -> tuple[str, int, int]:
     usual = await visit.ask(usual_period, key, filters.parse(twins.chosen_terms(visit)), zone)
     if not period:
         return usual
-    return _CUSTOM, usual[1] if from_us is None else from_us, usual[2] if to_us is None else to_us
+    _, usual_from_us, usual_to_us = usual
+    return (
+        _CUSTOM,
+        usual_from_us if from_us is None else from_us,
+        usual_to_us if to_us is None else to_us,
+    )
 
 
 async def show(visit: Visit) -> None:
@@ -255,7 +263,7 @@ async def show(visit: Visit) -> None:
 def _choices(visit: Visit, query: _Query, quantities: list[_Choice], members: list[str]) -> None:
     quantity = query.quantity
     elements.choice("Value", "of", {choice.key: choice.name for choice in quantities}, quantity.key)
-    periods = {key: period[0] for key, period in _PERIODS.items()} | {_CUSTOM: "From … to …"}
+    periods = {key: title for key, (title, *_) in _PERIODS.items()} | {_CUSTOM: "From … to …"}
     elements.choice("Period", "period", periods, query.period)
     holding_field.add(visit, members)
     has_amount = quantity.is_rate and not query.holding
@@ -311,7 +319,8 @@ def doubts(plot: Plot, *, of_amount: bool) -> list[str]:
     if of_amount and count < _AMOUNT_READINGS_MIN:
         texts.append(f"Its amount is a guess from only {plural(count, 'reading')}.")
     elif of_amount and (gap := drawings.longest_gap(plot)):
-        pause = f"{words.duration(gap[1] - gap[0])} after {words.moment(gap[0])}"
+        gap_from_us, gap_to_us = gap
+        pause = f"{words.duration(gap_to_us - gap_from_us)} after {words.moment(gap_from_us)}"
         texts.append(f"Its amount is a guess: it has no readings for {pause}.")
     return texts
 

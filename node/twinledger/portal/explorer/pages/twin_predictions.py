@@ -66,8 +66,8 @@ def of_twin(view: View, twin_id: str) -> OfTwin:
 
 def _comparison(view: View, card: Scorecard) -> Comparison:
     target = card.target
-    from_us = card.points[0][0]
-    to_us = card.points[-1][0]
+    from_us, _ = card.points[0]
+    to_us, _ = card.points[-1]
     if card.forecast:  # with what led up to it
         from_us = max(0, from_us - ((to_us - from_us) // 2 or HOUR_US))
     elif card.anomaly and card.anomaly.events:
@@ -183,7 +183,9 @@ def _thinned(card: Scorecard) -> list[tuple[int, float]]:
     """Returns few enough points to draw: the least and the greatest of each stretch of time."""
     if len(card.points) <= _POINTS_MAX:
         return list(card.points)
-    every_us = (card.points[-1][0] - card.points[0][0]) // _POINTS_MAX + 1
+    first_us, _ = card.points[0]
+    last_us, _ = card.points[-1]
+    every_us = (last_us - first_us) // _POINTS_MAX + 1
     groups = ([*group] for _, group in groupby(card.points, lambda point: point[0] // every_us))
     return sorted(
         {pick(group, key=lambda point: point[1]) for group in groups for pick in (min, max)}
