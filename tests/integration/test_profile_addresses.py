@@ -69,7 +69,7 @@ def test_a_tunnel_is_kept_while_another_node_is_followed_to_its_new_address(
         assert Profile.load(file).zone == "Europe/Berlin"
         await tunnel.stop()
 
-        moved, _ = await Devnet(layout).look()
+        moved, _ = await Devnet(layout).ask_nodes()
         assert await refresh_profile(moved.layout)
         assert layout.profile.nodes[1].client_address == unused_address
 

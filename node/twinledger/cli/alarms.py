@@ -6,7 +6,7 @@ from typing import Any, Final
 import click
 
 from twinledger.cli.shell.answers import Answer
-from twinledger.cli.shell.arguments import escaping, time_of, unless_assignment
+from twinledger.cli.shell.arguments import escape_callback, time_of, unless_assignment
 from twinledger.cli.shell.asking.options import ask, asking_terms
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, writing_options
@@ -48,7 +48,7 @@ twinledger alarm close pump-7 overheated --through 12 --reason "fan replaced" --
 """
 )
 @twin_argument
-@click.argument("name", callback=escaping(partial(unless_assignment, escape_path)))
+@click.argument("name", callback=escape_callback(partial(unless_assignment, escape_path)))
 @click.option(
     "--through",
     type=click.IntRange(1, INT_MAX),

@@ -104,13 +104,13 @@ def list_approvals(closed: bool, limit: int, before: int | None, connection: Con
             return Answer(
                 record, f"There is no {'' if closed else 'open '}approval that you may read."
             )
-        outdated = await for_people(partial(_outdated, ledger, listed), dict[int, bool]())
+        outdated = await for_people(partial(_check_outdated, ledger, listed), dict[int, bool]())
         return Answer(record, _list_lines(listed, outdated, next_before))
 
     return connection.run(work)
 
 
-async def _outdated(ledger: Ledger, approvals: Sequence[Approval]) -> dict[int, bool]:
+async def _check_outdated(ledger: Ledger, approvals: Sequence[Approval]) -> dict[int, bool]:
     """Returns, by number, whether open approvals are outdated.
 
     It checks at most `_CHECKED_MAX`, beginning with the approvals that wait for this identity.
@@ -179,14 +179,14 @@ def show(number: int, full: bool, connection: Connection, files: Files) -> Answe
         yield from inspection_lines(inspection, full=full)
         yield from _approval_lines(approval, preview, rules, full=full)
         if approval.waits_for_me and not (preview and preview.outdated):
-            yield f"\nTo approve exactly this: {_approving(approval, inspection)}"
+            yield f"\nTo approve exactly this: {_approve_command(approval, inspection)}"
             if any(operation.HasField("hand_over") for operation in approval.operations):
                 yield "If something is wrong with it, add --reservation TEXT, or decline."
 
     return Answer(record, lines())
 
 
-def _approving(approval: Approval, inspection: Inspection) -> str:
+def _approve_command(approval: Approval, inspection: Inspection) -> str:
     """Returns the command that approves what was printed."""
     values = {"number": approval.number, "hash": approval.hash.hex()}
     if inspection.conditions:
@@ -215,7 +215,9 @@ def _seen_height(
         confirm("Accept it with these open alarms?", "signed")
         return inspection.seen.height
     alarms = " ".join(inspection.alarm_lines).removesuffix(".")
-    advice = f"Nothing was signed. To accept it as it is: `{_approving(approval, inspection)}`."
+    advice = (
+        f"Nothing was signed. To accept it as it is: `{_approve_command(approval, inspection)}`."
+    )
     advice += " Add --reservation TEXT to record an objection, or decline it."
     raise LedgerError(Code.ALARM_UNSEEN, alarms, next_step=advice)
 

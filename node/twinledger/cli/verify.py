@@ -218,7 +218,9 @@ def _with_samples(
     series = path_name(totals_of(proven.claim.facts).get("series", ""))
     # This is no guess: in any other zone than the right one, the file disagrees with the proof.
     source = SampleSource(file.path, file.raw, mapping, series, as_text, default_zone="UTC")
-    samples, (outside, sorted_hours, repeats) = _agreeing(proven, source, drops_repeats)
+    samples, (outside, sorted_hours, repeats) = _find_matching_reading(
+        proven, source, drops_repeats
+    )
     options = mapping.given() | ({"text": True} if as_text else {})
     remarks = list(_remarks(samples, options, sorted_hours, repeats))
     fact = {"name": file.label, "sha256": file.sha256, "outside": outside, "remarks": remarks}
@@ -227,7 +229,7 @@ def _with_samples(
     )
 
 
-def _agreeing(
+def _find_matching_reading(
     proven: Proven, source: SampleSource, drops_repeats: bool
 ) -> tuple[SampleFile, tuple[int, int, int]]:
     """Returns the reading that agrees and what `_compare` says, or raises for the usual reading.

@@ -113,7 +113,7 @@ Text in quotation marks is quoted from the ledger.</p>
 <section><h2>What this does not prove</h2>
 {_list(proven.not_proven)}</section>
 <section><h2>What was trusted</h2>
-{_trusted(proven, inputs)}</section>
+{_trust_section(proven, inputs)}</section>
 <section><h2>How to check it again</h2>
 {_again(proven, inputs)}</section>
 {end}<h2>Technical details</h2>
@@ -125,7 +125,7 @@ Text in quotation marks is quoted from the ledger.</p>
 """
 
 
-def _trusted(proven: Proven, inputs: Inputs) -> str:
+def _trust_section(proven: Proven, inputs: Inputs) -> str:
     sources = []
     if inputs.chain_id is not None:
         sources.append("entered the chain id")

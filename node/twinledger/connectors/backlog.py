@@ -85,7 +85,7 @@ class Backlog:
             self._oldest = Counter(row.subject for row in oldest)
             self._line_id = due_id
         has_needs = needs is None or bool(needs)
-        waiting = self._waiting(paused) if oldest or has_needs else []
+        waiting = self._waiting_subjects(paused) if oldest or has_needs else []
         hurried = self._pace(waiting, needs) if has_needs else set()
         if oldest:
             self._line_up(waiting)
@@ -115,7 +115,7 @@ class Backlog:
                 turn for turn in self._taken[::-1] if twin_of(turn[0]) in twin_ids
             )
 
-    def _waiting(self, paused: set[str]) -> list[str]:
+    def _waiting_subjects(self, paused: set[str]) -> list[str]:
         """Returns the subjects that may have rows: first the known, then by their oldest row."""
         known = self._turns.recorded
         listed = self._store.subjects(SUBJECTS_MAX)

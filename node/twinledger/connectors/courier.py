@@ -116,7 +116,9 @@ class RowCourier(Courier):
                 self._problems.resolve(subject, quiet_seconds=QUIET_SECONDS)
         return rows, absent, groups
 
-    async def _intended(self, rows: list[Row], private: Iterable[tuple[str, str]]) -> list[Row]:
+    async def _without_leaks(
+        self, rows: list[Row], private: Iterable[tuple[str, str]]
+    ) -> list[Row]:
         """Sets aside the samples that may be public by an oversight, and returns the other rows."""
         samples = by_subject(row for row in rows if row.kind == Kind.SAMPLE)
         public = {
@@ -136,7 +138,7 @@ class RowCourier(Courier):
 
     async def _send_group(self, ledger: Ledger, group: Group, *, unless_late: bool) -> None:
         limits = self._limits
-        rows = await self._fitted(group.rows)
+        rows = await self._fit_rows(group.rows)
         rows = await self._without_invalid(rows, limits, ledger.now_us)
         self._is_searching = group.is_doubtful
         await self._deliver(deque(_loads(rows, limits, self._one_by_one, unless_late=unless_late)))
@@ -238,7 +240,7 @@ class RowCourier(Courier):
                     chosen, LedgerError(code, "one of many that a node does not list")
                 )
 
-    async def _fitted(self, rows: list[Row]) -> list[Row]:
+    async def _fit_rows(self, rows: list[Row]) -> list[Row]:
         """Fits the rows that have a unit or no type, and sets aside those for which that fails."""
         models = self._writer.planner.models
         results = {row.id: row for row in rows}

@@ -100,7 +100,7 @@ class Delivery(RowCourier):
             await ledger.linearize()
         rows, private = await self._private_rows().split(rows)
         if self._writer.session.allows_private_series:
-            rows = await self._intended(rows, self._store.private.series)
+            rows = await self._without_leaks(rows, self._store.private.series)
         has_more = await self._send_public(ledger, rows, is_backlog=is_backlog)
         for privacy, own in private.items():
             await self._send_private(privacy, own)
@@ -139,7 +139,7 @@ class Delivery(RowCourier):
                 raise
             await self._hold(rows, error)
             return
-        rows = await self._fitted(await self._private_rows().without_gone(rows, courier.terms))
+        rows = await self._fit_rows(await self._private_rows().without_gone(rows, courier.terms))
         rows = await self._without_invalid(rows, self._writer.session.limits, self._ledger.now_us)
         courier.runs = [*map(run_of, by_subject(rows).values())]
         await courier.check()

@@ -18,7 +18,7 @@ from twinledger.connectors.store import (
     RETRY_REJECTED,
     RETRY_UNCERTAIN,
     ROW,
-    visiting,
+    open_shared,
 )
 from twinledger.connectors.unusable import Unusable, code_named
 from twinledger.core.ledger.canonical import decode
@@ -68,7 +68,7 @@ def read_rejections(path: Path | str, count_max: int = 1000) -> list[Rejection]:
     """Returns an outbox's rejected readings, the latest first. Raises as `read_status` does."""
     query = """SELECT max(id), kind, twin, name, count(*), time_us, value, code, detail
         FROM rejected GROUP BY kind, twin, name, code ORDER BY max(id) DESC LIMIT ?"""
-    with visiting(Path(path)) as database:
+    with open_shared(Path(path)) as database:
         return [_rejection(row[1:]) for row in database.execute(query, (count_max,))]
 
 
@@ -76,7 +76,7 @@ def count_unusable(path: Path, count_max: int = 1000) -> list[tuple[str, int, Le
     """Returns the source, the number and the latest reason of unusable messages that are alike."""
     query = """SELECT max(id), source, count(*), code, detail FROM unusable
         GROUP BY source, code ORDER BY max(id) DESC LIMIT ?"""
-    with visiting(path) as database:
+    with open_shared(path) as database:
         groups = database.execute(query, (count_max,)) if _keeps_messages(database) else ()
         return [
             (source, count, LedgerError(code_named(code), detail))
@@ -89,7 +89,7 @@ def read_set_aside(path: Path | str, code: Code | None = None) -> Iterator[Rejec
 
     With a `code`, only those that have it. Raises as `read_status` does.
     """
-    with visiting(Path(path)) as database:
+    with open_shared(Path(path)) as database:
         columns = "kind, twin, name, 1, time_us, value, code, detail"
         yield from map(_rejection, _in_pages(database, "rejected", columns, code))
         if _keeps_messages(database):
@@ -116,7 +116,7 @@ def request_retry(path: Path | str, *, uncertain: bool = False) -> int:
     already, so they need `uncertain`. Raises as `read_status` does.
     """
     query = f"SELECT count(*) FROM rejected WHERE {RETRIED} AND (? OR code != 'READING_UNCERTAIN')"
-    with visiting(Path(path)) as database, database:
+    with open_shared(Path(path)) as database, database:
         database.execute("BEGIN IMMEDIATE")
         (count,) = database.execute(query, (uncertain,)).fetchone()
         request = RETRY_UNCERTAIN if uncertain else RETRY_REJECTED
@@ -135,7 +135,7 @@ def discard_set_aside(path: Path | str, code: Code | None = None) -> tuple[int, 
     totals = f"SELECT count(*), coalesce(sum(size), 0) FROM rejected WHERE {_HAS_CODE}"
     recount = """UPDATE state SET rejected = rejected - :count, discarded = discarded + :count,
         rejected_bytes = rejected_bytes - :size"""
-    with visiting(Path(path)) as database, database:
+    with open_shared(Path(path)) as database, database:
         execute = database.execute
         execute("BEGIN IMMEDIATE")
         # Their source may send them again, and they must not count as repeats then.

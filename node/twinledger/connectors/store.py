@@ -584,7 +584,7 @@ class Store:
 
 
 @contextmanager
-def visiting(path: Path) -> Iterator[sqlite3.Connection]:
+def open_shared(path: Path) -> Iterator[sqlite3.Connection]:
     """Opens the file of an outbox that may be running in another process."""
     with _typed_errors(path):
         if not paths.is_file(path):
@@ -602,12 +602,12 @@ def read_status(path: Path | str) -> Status:
     Raises:
         LedgerError: OUTBOX_INVALID or OUTBOX_UNWRITABLE.
     """
-    with visiting(Path(path)) as database:
+    with open_shared(Path(path)) as database:
         return _status(database)
 
 
 def read_marks(path: Path | str, prefix: str) -> dict[str, PropertyValue]:
     """Returns an outbox's marks whose keys begin with a prefix. Raises as `read_status` does."""
     query = "SELECT key, value FROM marks WHERE substr(key, 1, ?) = ?"
-    with visiting(Path(path)) as database:
+    with open_shared(Path(path)) as database:
         return {key: decode(raw) for key, raw in database.execute(query, (len(prefix), prefix))}

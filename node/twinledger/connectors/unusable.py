@@ -138,7 +138,9 @@ class UnusableTable:
         put = """INSERT INTO unusable_series VALUES (?, ?, ?, ?, ?) ON CONFLICT DO UPDATE SET
             first_us = min(first_us, excluded.first_us), last_us = max(last_us, excluded.last_us)"""
         try:
-            spans = [(number, *_stored(*key), min(own), max(own)) for key, own in times_us.items()]
+            spans = [
+                (number, *_stored_series(*key), min(own), max(own)) for key, own in times_us.items()
+            ]
         except LedgerError:
             return  # a name that no ledger takes stands for a series that is unknown
         self._database.executemany(put, spans)
@@ -200,6 +202,6 @@ class UnusableTable:
         return count + sum(execute(unknown, period).rowcount for period in new_periods)
 
 
-def _stored(twin: str, name: str) -> Series:
+def _stored_series(twin: str, name: str) -> Series:
     row = Reading(twin, name, 0, 0).row()
     return row.twin, row.name

@@ -91,7 +91,7 @@ class Devnet:
         current = [replace(by_name[node.name], entry=node) for node in layout.nodes]
         return replace(self, layout=layout), current
 
-    async def look(self) -> tuple[Self, list[NodeView]]:
+    async def ask_nodes(self) -> tuple[Self, list[NodeView]]:
         """Asks the nodes; returns the devnet as the ledger has it, and its nodes' views."""
         return self.follow(await view_nodes(self.layout))
 
@@ -148,16 +148,19 @@ class Devnet:
                 raise self._not_ready(wanted, ready_seconds)
             await asyncio.sleep(_POLL_SECONDS)
 
-    def _not_ready(self, views: Sequence[NodeView], seconds: float) -> LedgerError:
+    def _not_ready(self, views: Sequence[NodeView], timeout_seconds: float) -> LedgerError:
         for view in views:
             if view.status is None:
                 process = self.process(view.entry)
                 return LedgerError(
                     Code.CONNECTION_LOST,
                     f"{view.entry.name} did not answer at {view.entry.client_address} within"
-                    f" {seconds:g} s; its log {process.log} ends: {process.log_tail().strip()}",
+                    f" {timeout_seconds:g} s; its log {process.log} ends:"
+                    f" {process.log_tail().strip()}",
                 )
-        return LedgerError(Code.NO_LEADER, f"all nodes answer, none led within {seconds:g} s")
+        return LedgerError(
+            Code.NO_LEADER, f"all nodes answer, none led within {timeout_seconds:g} s"
+        )
 
     async def resolve(self, name: str) -> NodeEntry:
         """Returns the node with this name, or the current leader for `leader`.
@@ -179,7 +182,7 @@ class Devnet:
             LedgerError: NO_SUCH_NODE when there is none, or it is down; NO_LEADER.
         """
         retired = [node for node in self.layout.retired if node.name == name]
-        node = retired[0] if self._running(retired) else await self.resolve(name)
+        node = retired[0] if self._running_processes(retired) else await self.resolve(name)
         self.process(node).kill()
         return node
 
@@ -285,14 +288,14 @@ class Devnet:
 
     def stop_retired(self) -> DownReport:
         """Stops the retired nodes that still run."""
-        return _stop(self._running(self.layout.retired), STOP_SECONDS)
+        return _stop(self._running_processes(self.layout.retired), STOP_SECONDS)
 
     def down(self, stop_seconds: float = STOP_SECONDS) -> DownReport:
         """Sends SIGTERM to the nodes and the mirror at once; kills those that stop too late."""
-        known = self._running([*self.layout.nodes, *self.layout.retired])
+        known = self._running_processes([*self.layout.nodes, *self.layout.retired])
         return _stop(known | _inside(self.layout.path), stop_seconds)
 
-    def _running(self, nodes: Sequence[NodeEntry]) -> dict[Process, str]:
+    def _running_processes(self, nodes: Sequence[NodeEntry]) -> dict[Process, str]:
         return {process: node.name for node in nodes if (process := self.process(node).find())}
 
 

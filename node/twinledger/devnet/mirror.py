@@ -93,19 +93,19 @@ class MirrorProcess:
             arguments += ["--as", f"{self.member}/admin"]
         start_detached(arguments, self.log, cwd=self.folder)
 
-    def wait(self, seconds: float, *, caught_up: bool = False) -> str:
+    def wait(self, timeout_seconds: float, *, caught_up: bool = False) -> str:
         """Waits until it serves, or also has its node's blocks; returns its explorer's address.
 
         Raises:
             LedgerError: CONNECTION_LOST, with the end of its log, if it stopped or is late.
         """
-        deadline = time.monotonic() + seconds
+        deadline = time.monotonic() + timeout_seconds
         # Python on macOS executes itself again as it starts, and one search can miss it then.
         while (url := self.url() or self.url()) and time.monotonic() < deadline:
             if self._status_of("/readyz" if caught_up else "/healthz") == http.HTTPStatus.OK:
                 return url
             time.sleep(_POLL_SECONDS)
-        problem = f"was not ready within {seconds:g} s" if url else "stopped"
+        problem = f"was not ready within {timeout_seconds:g} s" if url else "stopped"
         detail = f"the mirror {problem}; its log {self.log} ends: {log_tail(self.log).strip()}"
         raise LedgerError(Code.CONNECTION_LOST, detail)
 

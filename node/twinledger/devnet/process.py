@@ -216,13 +216,13 @@ class NodeProcess:
 
     def find(self) -> Process | None:
         """Returns its process; None when it is not running."""
-        if recorded := self._recorded():
+        if recorded := self._read_pid_file():
             return recorded
         folder = self.folder.resolve()
         runs = (node for node in running_nodes() if node.folder == folder and not node.deleted)
         return next((run.process for run in runs), None)
 
-    def _recorded(self) -> Process | None:
+    def _read_pid_file(self) -> Process | None:
         try:
             content = json.loads(self._pid_file.read_text(encoding="utf-8"))
             process = Process(int(content["pid"]), str(content["started"]))

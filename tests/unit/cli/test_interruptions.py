@@ -21,7 +21,7 @@ from tests.support.cli.running import Run
 from tests.support.cli.user import until
 from tests.support.client.fake_node import FakeNode
 from twinledger.cli.shell import interrupts
-from twinledger.cli.shell.sending import Sending
+from twinledger.cli.shell.sending import TransactionSender
 from twinledger.cli.transactions import report
 from twinledger.cli.transactions.report import Report
 from twinledger.core.ledger.transaction import transaction_id
@@ -249,7 +249,7 @@ def test_an_output_that_has_failed_does_not_hide_an_invalid_line(start: Start) -
 def test_the_first_ctrl_c_waits_also_if_it_has_ended_the_reader_of_standard_error(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    sending, answered, steps = Sending([]), asyncio.Event(), []
+    sending, answered, steps = TransactionSender([]), asyncio.Event(), []
 
     def broken(*_, **__) -> None:
         asyncio.get_running_loop().call_soon(answered.set)
@@ -313,7 +313,7 @@ def test_two_ctrl_c_in_one_callback_let_it_finish_and_end_the_command_without_wa
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(interrupts, "_STUCK_SECONDS", math.inf)
-    sending, steps = Sending([]), []
+    sending, steps = TransactionSender([]), []
 
     def callback() -> None:
         signal.raise_signal(signal.SIGINT)

@@ -36,7 +36,7 @@ _ENDINGS: Final = {
 }
 
 
-class Compared(NamedTuple):
+class SeriesComparison(NamedTuple):
     """The lines of a file that the series lacks.
 
     Attributes:
@@ -86,9 +86,9 @@ def _require_seen(samples: Samples, file: SampleFile) -> None:
             raise LedgerError(Code.CONTENT_UNAVAILABLE, detail, next_step=advice)
 
 
-def compared(
+def compare_with_series(
     file: SampleFile, known: Samples, former: FormerSamples, *, corrects: bool, may_undo: bool
-) -> Compared:
+) -> SeriesComparison:
     """Compares a file with the known samples, as `classify` does."""
     lacking, clashes = classify(
         file.times_us,
@@ -108,7 +108,7 @@ def compared(
         else:
             conflicts[index] = _ENDINGS[clash].format(*map(_text, others[-1:]))
     added = [index for index in lacking if index not in changes]
-    return Compared(added, [*changes.values()], conflicts)
+    return SeriesComparison(added, [*changes.values()], conflicts)
 
 
 def conflict_error(file: SampleFile, conflicts: Mapping[int, str]) -> LedgerError:

@@ -28,18 +28,19 @@ def _with_own_advice(question: FileQuestion) -> FileQuestion:
         return question
     answers = [
         " ".join(
-            _typed(key, value) for key, value in TableMapping.of(answer.options).given().items()
+            _option_text(key, value)
+            for key, value in TableMapping.of(answer.options).given().items()
         )
         + f" ({answer.label})"
         for answer in question.answers
         if answer.options.keys() <= _KNOWN and None not in answer.options.values()
     ]
-    answers = answers or [_typed(option, True) for option in sorted(named & _KNOWN)]
+    answers = answers or [_option_text(option, True) for option in sorted(named & _KNOWN)]
     advice = f"add {' or '.join(answers)}" if answers else "correct the file, or import it instead"
     return question._replace(text=f"{question.problem}: {advice}", advice=advice)
 
 
-def _typed(key: str, given: object) -> str:
+def _option_text(key: str, given: object) -> str:
     flag = f"--{key.replace('_', '-')}"
     values = given if isinstance(given, tuple) else [given]
     return flag if given is True else " ".join(f"{flag} {argument(str(value))}" for value in values)

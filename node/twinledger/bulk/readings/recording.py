@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from twinledger.bulk.readings.comparison import compared, conflict_error, recorded_before
+from twinledger.bulk.readings.comparison import compare_with_series, conflict_error, recorded_before
 from twinledger.bulk.readings.file_samples import SampleFile
 from twinledger.bulk.readings.results import RESUME, Readership, RecordedSeries
 from twinledger.bulk.readings.sample_types import with_recorded_words
@@ -43,7 +43,7 @@ class Terms:
     one_by_one: bool = False
 
 
-class _Lacking(NamedTuple):
+class _MissingSamples(NamedTuple):
     """What a series lacks of a file.
 
     Attributes:
@@ -97,7 +97,7 @@ class SeriesRecording:
         if any(reading.is_private for reading in (file, *source.readings())):
             privacy = _of_export(privacy)
         write = await self._private_write(privacy)
-        lacking = await self._lacking(source, file)
+        lacking = await self._find_missing(source, file)
         if write:
             return await self._record_private(write, lacking)
         if self._terms.for_approval:
@@ -123,7 +123,7 @@ class SeriesRecording:
             raise not_approvable("it would hold samples of a private series")
         return write
 
-    async def _lacking(self, source: SampleSource, file: SampleFile) -> _Lacking:
+    async def _find_missing(self, source: SampleSource, file: SampleFile) -> _MissingSamples:
         """Compares a file with the series. Raises IMPORT_CONFLICT, except in a dry run."""
         terms = self._terms
         known = Samples()
@@ -135,7 +135,7 @@ class SeriesRecording:
         file = with_recorded_words(file, source, known)
         corrects = bool(terms.correction_reason)
         may_undo = corrects and terms.on_conflict == "write"
-        indexes, changes, conflicts = compared(
+        indexes, changes, conflicts = compare_with_series(
             file, known, former, corrects=corrects, may_undo=may_undo
         )
         if may_undo:  # whoever corrects does not want both values of a time to count
@@ -161,9 +161,9 @@ class SeriesRecording:
             notes=file.notes,
             refusal=refusal,
         )
-        return _Lacking(file, indexes, changes, result)
+        return _MissingSamples(file, indexes, changes, result)
 
-    async def _for_approval(self, lacking: _Lacking) -> Sequence[Operation]:
+    async def _for_approval(self, lacking: _MissingSamples) -> Sequence[Operation]:
         samples, changes = lacking.result.samples, lacking.changes
         if changes and samples:
             raise not_approvable("the file has both new samples and corrections")
@@ -176,7 +176,9 @@ class SeriesRecording:
             raise not_approvable(f"the samples need {len(transactions):,} transactions")
         return transactions[0]
 
-    async def _record_public(self, source: SampleSource, lacking: _Lacking) -> RecordedSeries:
+    async def _record_public(
+        self, source: SampleSource, lacking: _MissingSamples
+    ) -> RecordedSeries:
         terms = self._terms
         file = lacking.file
         samples = lacking.result.samples
@@ -205,7 +207,9 @@ class SeriesRecording:
             raise
         return replace(result, receipts=receipts)
 
-    async def _record_private(self, write: PrivateWrite, lacking: _Lacking) -> RecordedSeries:
+    async def _record_private(
+        self, write: PrivateWrite, lacking: _MissingSamples
+    ) -> RecordedSeries:
         """Records in a private series. All is checked before anything is sent."""
         samples = lacking.result.samples
         write.require_named_terms(Samples(lacking.file.times_us, lacking.file.values))
@@ -279,7 +283,7 @@ def _of_export(privacy: Privacy) -> Privacy:
     return privacy.enforced
 
 
-def _account(error: RecordingError, lacking: _Lacking, left_us: Sequence[int]) -> str:
+def _account(error: RecordingError, lacking: _MissingSamples, left_us: Sequence[int]) -> str:
     """Returns the sentences that say which lines are recorded, given the times of the others."""
     file, indexes = lacking.file, lacking.indexes
     # Samples are sorted by time for a rule of the second edition.

@@ -57,10 +57,10 @@ async def fitted_file(
             warn([Finding("NOT_CHECKED", text, twin=twin_id, path=series)])
         return file
     if model := await models.get(twin.model):
-        file = _modelled(source, model, series)
+        file = _read_by_model(source, model, series)
     else:
         last = next((own.value for own in twin.series if own.name == series), None)
-        file = _continuing(source, last)
+        file = _read_by_last_value(source, last)
         if refuses_codes:
             _check_codes(file, holds_text=isinstance(last, str))
     model_unit = model.unit_of(Slot.SERIES, series) if model else ""
@@ -81,7 +81,7 @@ def _check_codes(file: SampleFile, *, holds_text: bool) -> None:
             raise LedgerError(Code.NUMBER_AMBIGUOUS, detail, next_step="Add --text or --number.")
 
 
-def _modelled(source: SampleSource, model: ResolvedModel, series: str) -> SampleFile:
+def _read_by_model(source: SampleSource, model: ResolvedModel, series: str) -> SampleFile:
     if model.word_kind(Slot.SERIES, series):
         file = replace(source, as_text=True).usual()
         texts = file.texts if source.as_text else [*map(_unquoted, file.texts)]
@@ -107,7 +107,7 @@ def _unquoted(text: str) -> str:
     return str(read_value(text)) if text.startswith('"') else text
 
 
-def _continuing(source: SampleSource, last: PropertyValue) -> SampleFile:
+def _read_by_last_value(source: SampleSource, last: PropertyValue) -> SampleFile:
     """Returns the reading that suits a series without a model, given its last value."""
     if isinstance(last, str) and source.plain and not source.plain.has_small_times:
         return source.plain if source.plain.words else source.usual()

@@ -17,7 +17,7 @@ from twinledger.bulk.tables.mapping import (
 )
 from twinledger.bulk.temporary import deleted_on_termination
 from twinledger.cli.content.arguments import checked_readers, private_series_options
-from twinledger.cli.shell.advice import completed
+from twinledger.cli.shell.advice import complete_commands
 from twinledger.cli.shell.answers import Answer, is_for_people, narrate, show, warn_programs
 from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.connection import Connection, writing_options
@@ -221,7 +221,7 @@ def _plan(
 
 
 def _show(plan: ImportPlan, refused: Path | None) -> None:
-    narrate(completed(str(plan)))
+    narrate(complete_commands(str(plan)))
     if plan.refusals or (plan.conflicts and plan.on_conflict is not OnConflict.WRITE):
         if refused:
             _list_rows(plan, refused)

@@ -56,7 +56,7 @@ def stop_at_questions(error: FileAmbiguous, files: Sequence[str], options: Optio
         names = [files[index] for index in sorted(group)]
         inquiry = error.inquiries[group[0]]
         table_count = sum(bool(error.inquiries[index].questions) for index in group)
-        commands += (own := [*_settling(names, inquiry, options)])
+        commands += (own := [*_solution_commands(names, inquiry, options)])
         lines += ["", *_question_lines(inquiry), *map(printable, inquiry.hints)]
         if not inquiry.questions:
             lines.append(f"Nothing is open about {printable(first_few(names))}.")
@@ -157,7 +157,7 @@ def sharing_a_command(inquiries: Sequence[Inquiry], needs: Sequence[str]) -> lis
     return [first + others, *rest]
 
 
-def _settling(files: Sequence[str], inquiry: Inquiry, options: Options) -> Iterator[_Next]:
+def _solution_commands(files: Sequence[str], inquiry: Inquiry, options: Options) -> Iterator[_Next]:
     """Yields a command for each solution, or else one that leaves the choices open."""
     if inquiry.solutions:
         yield from (_next(files, options, solution) for solution in inquiry.solutions)

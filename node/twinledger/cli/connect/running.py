@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import click
 
-from twinledger.cli.shell.advice import completed
+from twinledger.cli.shell.advice import complete_commands
 from twinledger.cli.shell.answers import Answer, show
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.failures import error_json
@@ -112,7 +112,7 @@ async def _show_checks(results: AsyncIterator[tuple[str, str | LedgerError]]) ->
         if isinstance(result, LedgerError):
             are_all_good = False
             record = {"subject": subject, "ok": False, **error_json(result)}
-            advice = completed(f"        Next: {result.next_step}")
+            advice = complete_commands(f"        Next: {result.next_step}")
             text = f"FAILED  {subject}: {printable(result.summary)}\n{advice}"
         else:
             record = {"subject": subject, "ok": True, "remark": result}

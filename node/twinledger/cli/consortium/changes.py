@@ -164,17 +164,17 @@ def grant_namespace(namespaces: tuple[str, ...], member: str) -> Change:
 
     Whoever could do so before no longer can. Registered models stay as they are.
     """
-    return _granted(namespaces, names.member(member))
+    return _namespace_grant(namespaces, names.member(member))
 
 
 @_change("revoke-namespace dtmi:com:example")
 @_NAMESPACES
 def revoke_namespace(namespaces: tuple[str, ...]) -> Change:
     """Takes back the grant of a namespace. Registered models stay as they are."""
-    return _granted(namespaces, "")
+    return _namespace_grant(namespaces, "")
 
 
-def _granted(namespaces: tuple[str, ...], member: str) -> GrantNamespaces:
+def _namespace_grant(namespaces: tuple[str, ...], member: str) -> GrantNamespaces:
     grant = GrantNamespaces(tuple(sorted(set(namespaces))), member)
     # The ledger's own reader refuses a malformed namespace, before any node is asked.
     return read_grant(operations.propose(bytes(32), grant).propose.grant_namespaces)

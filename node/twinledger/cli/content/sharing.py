@@ -9,7 +9,7 @@ from twinledger.cli.content.arguments import checked_readers
 from twinledger.cli.content.rendering import content_name
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.answers import Answer
-from twinledger.cli.shell.arguments import escaping
+from twinledger.cli.shell.arguments import escape_callback
 from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, writing_options
@@ -34,7 +34,7 @@ _NOT_TAKEN_BACK: Final = (
     "what was read cannot be taken back. A member that is no reader any more gets no new version "
     "and is asked to destroy its copies, but nobody can force it."
 )
-_NAME = click.argument("name", callback=escaping(escape_path))
+_NAME = click.argument("name", callback=escape_callback(escape_path))
 _READERS = click.argument("readers", nargs=-1, required=True, metavar="READER...")
 
 
@@ -148,7 +148,7 @@ twinledger twin erase patient-3 --all --yes --devnet D
 """,
 )
 @twin_argument
-@click.argument("name", default="", callback=escaping(escape_path))
+@click.argument("name", default="", callback=escape_callback(escape_path))
 @click.option("--all", "everything", is_flag=True, help="Erase all of the twin's, without a NAME.")
 @click.option("--yes", is_flag=True, help="Do not ask first.")
 @dry_run_option

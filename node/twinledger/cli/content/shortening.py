@@ -6,7 +6,7 @@ import click
 
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.answers import Answer
-from twinledger.cli.shell.arguments import escaping
+from twinledger.cli.shell.arguments import escape_callback
 from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, writing_options
@@ -25,7 +25,7 @@ from twinledger.core.proofs.wording.phrases import plural, time_text
     example="twinledger twin shorten patient-3 pulse --keep 30d --copy pulse.csv --devnet D"
 )
 @twin_argument
-@click.argument("series", callback=escaping(escape_path))
+@click.argument("series", callback=escape_callback(escape_path))
 @click.option("--keep", required=True, metavar="TIME", help="The new retention: 30d, 8w, 6mo, 10y.")
 @click.option(
     "--copy",

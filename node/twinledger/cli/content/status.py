@@ -99,7 +99,7 @@ def status(
             statuses = await ledger.content.holders(
                 twin_id, name, wait=wait, timeout_seconds=seconds if wait else None
             )
-        proves = out is not None and not _owing(statuses)
+        proves = out is not None and not _members_owing_deletion(statuses)
         return statuses, await ledger.content.prove_erasure(twin_id, name) if proves else None
 
     statuses, proof = connection.run_up_to_date(work)
@@ -127,7 +127,7 @@ def status(
             yield f"So {out} was not written."
 
     # Waiting ends for a member that has left, but its silence is no confirmation.
-    has_failed = (wait and not settled) or ((wait or out) and _owing(statuses))
+    has_failed = (wait and not settled) or ((wait or out) and _members_owing_deletion(statuses))
     return Answer(record, lines(), exit_code=1 if has_failed else 0)
 
 
@@ -143,7 +143,7 @@ def _status_lines(statuses: Statuses) -> Iterator[str]:
         signed_at = time_text(holder.statement.time_us if holder.statement else None)
         rows.append((content_name(path), member, signed_at, ", ".join(_state_texts(holder))))
     yield table_text(("NAME", "HOLDER", "SIGNED AT", "STATE"), rows)
-    if owing := _owing(statuses):
+    if owing := _members_owing_deletion(statuses):
         yield f"\nA deletion is not confirmed by: {', '.join(owing)}."
 
 
@@ -151,7 +151,7 @@ def _progress(holder: HolderStatus | SeriesHolder) -> tuple[bool, bool, bool]:
     return not holder.owes_deletion, holder.settled, holder.state is HolderState.DESTROYED
 
 
-def _owing(statuses: Statuses) -> list[str]:
+def _members_owing_deletion(statuses: Statuses) -> list[str]:
     holders = [holder for status in statuses for holder in status.holders]
     return sorted({holder.member for holder in holders if holder.owes_deletion})
 

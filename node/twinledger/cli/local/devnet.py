@@ -158,7 +158,7 @@ def up(
             mirror |= net.mirror.find() is not None  # the upgrade stops a mirror that runs
             with spinner("Voting for the protocol ..."):
                 warnings = asyncio.run(net.upgrade_protocol(views, protocol))
-                net, views = asyncio.run(net.look())
+                net, views = asyncio.run(net.ask_nodes())
         if mirror:
             _start_mirror(net)
     except KeyboardInterrupt:
@@ -343,7 +343,7 @@ def _stopped_lines(report: DownReport) -> Iterator[str]:
 
 def _up_to_date(folder: Path) -> tuple[Devnet, list[NodeView]]:
     """Returns the devnet and its nodes' views, after updating its folder from the ledger."""
-    net, views = asyncio.run(Devnet.open(folder).look())
+    net, views = asyncio.run(Devnet.open(folder).ask_nodes())
     update_folder(folder, views)
     _refresh(net.layout, views)
     return net, views
@@ -411,7 +411,7 @@ async def _follow(folder: Path, *, live: bool) -> None:
         await asyncio.Event().wait()
     with Live(console=Console(), auto_refresh=False) as display:
         while True:
-            net, views = await Devnet.open(folder).look()
+            net, views = await Devnet.open(folder).ask_nodes()
             update_folder(folder, views)
             text = f"{_status_text(net, views)}\nCtrl-C takes everything down."
             display.update(Text(text, no_wrap=True), refresh=True)

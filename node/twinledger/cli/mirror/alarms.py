@@ -10,7 +10,7 @@ from twinledger.cli.mirror.asking import mirror_reader
 from twinledger.cli.mirror.options import Files, mirror_options
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.answers import Answer
-from twinledger.cli.shell.arguments import escaping
+from twinledger.cli.shell.arguments import escape_callback
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import full_option
@@ -35,9 +35,15 @@ twinledger alarm list --twin pump-7 --closed --devnet D
 """,
 )
 @click.option(
-    "--twin", "twin_id", metavar="TWIN", callback=escaping(escape_twin_id), help="Only this twin."
+    "--twin",
+    "twin_id",
+    metavar="TWIN",
+    callback=escape_callback(escape_twin_id),
+    help="Only this twin.",
 )
-@click.option("--name", metavar="NAME", callback=escaping(escape_path), help="Only this event.")
+@click.option(
+    "--name", metavar="NAME", callback=escape_callback(escape_path), help="Only this event."
+)
 @click.option("--rule", metavar="MEMBER/NAME", help="Only those that this rule raised.")
 @click.option("--model", metavar="MODEL", help="Only twins of this model and its subtypes.")
 @click.option("--owner", metavar="MEMBER", help="Only twins that this member owns today.")
@@ -150,10 +156,10 @@ def _note_lines(alarms: Sequence[RaisedAlarm]) -> Iterator[str]:
         if alarm.custodians:
             custodies.append(f"{alarm.twin_id}, {alarm.name}: {sentences.custody(alarm)}")
     yield from map(sentence, dict.fromkeys([*explanations, *corrections, *custodies]))
-    yield from dict.fromkeys(_outdated(alarm) for alarm in alarms if alarm.is_outdated)
+    yield from dict.fromkeys(_outdated_line(alarm) for alarm in alarms if alarm.is_outdated)
 
 
-def _outdated(alarm: RaisedAlarm) -> str:
+def _outdated_line(alarm: RaisedAlarm) -> str:
     rule = (alarm.rule or "").partition("@")[0]
     command = next_command(Step.LIST_EPISODES, rule=rule, twin=alarm.twin_id)
     return f"{alarm.twin_id}, {alarm.name}: {sentences.outdated(alarm, f'`{command}`')}"

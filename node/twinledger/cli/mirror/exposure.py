@@ -8,7 +8,7 @@ import click
 from twinledger.cli.mirror.asking import mirror_reader
 from twinledger.cli.mirror.options import Files, mirror_options
 from twinledger.cli.shell.answers import Answer
-from twinledger.cli.shell.arguments import escaping, time_of
+from twinledger.cli.shell.arguments import escape_callback, time_of
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
@@ -65,7 +65,11 @@ twinledger alarm time maker/cold --group-by custodian --devnet D
 )
 @click.argument("rule")
 @click.option(
-    "--twin", "twin_id", metavar="TWIN", callback=escaping(escape_twin_id), help="Only this twin."
+    "--twin",
+    "twin_id",
+    metavar="TWIN",
+    callback=escape_callback(escape_twin_id),
+    help="Only this twin.",
 )
 @click.option("--held-by", metavar="MEMBER", help="Only the times in this member's custody.")
 @click.option("--owned-by", metavar="MEMBER", help="Only the times in which this member was owner.")

@@ -9,7 +9,7 @@ import click
 from twinledger.cli.mirror.asking import mirror_reader
 from twinledger.cli.mirror.options import Files, mirror_options
 from twinledger.cli.shell.answers import Answer
-from twinledger.cli.shell.arguments import escaping
+from twinledger.cli.shell.arguments import escape_callback
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import ExampledGroup
@@ -51,7 +51,7 @@ def list_predictors(twin_id: str, connection: Connection, files: Files) -> Answe
 
 
 @prediction.command(example="twinledger prediction score tank-1.level --devnet D")
-@click.argument("predictor", callback=escaping(escape_twin_id))
+@click.argument("predictor", callback=escape_callback(escape_twin_id))
 @click.option(
     "--limit",
     type=click.IntRange(1, queries.PREDICTIONS_MAX),

@@ -25,7 +25,7 @@ from twinledger.system.credentials.profile import Profile
 
 
 @dataclass(frozen=True, slots=True)
-class Operated:
+class TargetNode:
     """The node that a command addresses, and the calling identity."""
 
     name: str
@@ -81,7 +81,7 @@ def _operated_options[Command: Callable[..., Any]](
         if name:
             trusted = find_trusted(devnet, profile)
             identity = find_caller(devnet, profile, key, name)
-            operated = Operated(name, trusted, identity, timeout_seconds)
+            operated = TargetNode(name, trusted, identity, timeout_seconds)
         return command(*args, operated=operated, **kwargs)
 
     return with_operated
@@ -98,7 +98,7 @@ twinledger node transfer-leadership --node sensors-1 --call --profile operator.t
 @click.option("--to", metavar="NODE_ID", help="The next leader. [default: the most up to date]")
 @click.option("--call", is_flag=True, help="On a node that does not lead: ask for another leader.")
 @_operated_options
-def transfer_leadership(to: str | None, call: bool, operated: Operated) -> Answer:
+def transfer_leadership(to: str | None, call: bool, operated: TargetNode) -> Answer:
     """Makes another node the leader, the one that puts changes in order.
 
     It waits until that node leads, and requires an admin or operator of the node's own member. With
@@ -126,7 +126,7 @@ twinledger node drain --node utility-1 --undo --profile operator.toml
 @click.option("--undo", is_flag=True, help="Accept writes again instead.")
 @click.option("--config", type=FILE, help="The node's node.toml: call it where it listens.")
 @partial(_operated_options, required=False)
-def drain(undo: bool, config: Path | None, operated: Operated | None) -> Answer:
+def drain(undo: bool, config: Path | None, operated: TargetNode | None) -> Answer:
     """Prepares a node for stopping: it refuses writes, gives up leadership and finishes its work.
 
     Waits until it is safe to stop. After --timeout it fails with NOT_DRAINED and the reason, and
@@ -153,7 +153,7 @@ twinledger node shut-out regulator --undo --node utility-1 --profile operator.to
 @click.option("--undo", is_flag=True, help="Reconnect to its nodes instead.")
 @click.option("--config", type=FILE, help="The node's node.toml; works while it is down.")
 @partial(_operated_options, required=False)
-def shut_out(member: str, undo: bool, config: Path | None, operated: Operated | None) -> Answer:
+def shut_out(member: str, undo: bool, config: Path | None, operated: TargetNode | None) -> Answer:
     """Cuts one node off from a member's nodes, at once and without using the ledger.
 
     Use it when a member's node keeps the others from recording changes: each of them shuts it out,
@@ -184,7 +184,7 @@ def shut_out(member: str, undo: bool, config: Path | None, operated: Operated | 
     return Answer(record, lines, is_bare=True)
 
 
-def _of_config(config: Path) -> Operated:
+def _of_config(config: Path) -> TargetNode:
     """Returns the node of a settings file, with the caller of the current command's options."""
     from twinledger.server.maintenance.node_folder import own_profile
 
@@ -192,7 +192,7 @@ def _of_config(config: Path) -> Operated:
     trusted = own_profile(config)
     name = trusted.nodes[0].node_id
     identity = find_caller(options["devnet"], options["profile"], options["key"], name)
-    return Operated(name, trusted, identity, options["timeout_seconds"])
+    return TargetNode(name, trusted, identity, options["timeout_seconds"])
 
 
 def _listed(members: Sequence[str] | None) -> str:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from twinledger.cli.shell.advice import completed
+from twinledger.cli.shell.advice import complete_commands
 from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.connection import caller_options, find_caller
 from twinledger.cli.shell.examples import exampled_command
@@ -80,7 +80,7 @@ def _down_answer(config: Path, error: LedgerError) -> Answer:
     if (last := last_exit(config)) is None:
         lines.append("It left no record of why: it never ran, or it ended abruptly.")
     else:
-        last = replace(last, next_step=completed(last.next_step))
+        last = replace(last, next_step=complete_commands(last.next_step))
         lines.append(f"It stopped at {time_text(last.time_us)}: {last.sentence} [{last.code}]")
         if last.next_step:
             lines.append(f"  Next: {last.next_step}")
@@ -134,7 +134,7 @@ def _status_lines(reported: NodeStatus) -> Iterator[str]:
         ],
     )
     for warning in reported.warnings:
-        yield f"Warning: {completed(fill_in(warning, node=reported.node_id))}"
+        yield f"Warning: {complete_commands(fill_in(warning, node=reported.node_id))}"
 
 
 def _protocol_text(reported: NodeStatus) -> str | None:

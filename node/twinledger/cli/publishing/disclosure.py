@@ -56,7 +56,7 @@ def announcement(reach: Reach, old: PublicSettings, new: PublicSettings) -> list
         other.model for other in new.publications if other.parts and other.model != model
     ]:
         lines.append(f"Pages of {', '.join(wholes)} link to those that are their parts.")
-    lines += _ended(previous, publication)
+    lines += _no_longer_public_lines(previous, publication)
     has_parts = bool(publication.parts or wholes)
     return [*lines, _proof_note(publication, has_parts=has_parts), FOR_GOOD]
 
@@ -75,7 +75,7 @@ def labels_announcement(company: str, new: Publication, previous: Publication | 
         *values,
         *(f"  parts under {parts_text(parts)}, linked to their pages" for parts in new.parts),
         *_order_notes(new),
-        *_ended(previous, new),
+        *_no_longer_public_lines(previous, new),
     ]
     return [*lines, _proof_note(new, has_parts=bool(new.parts)), FOR_GOOD]
 
@@ -90,7 +90,7 @@ def _proof_note(publication: Publication, *, has_parts: bool) -> str:
     return " ".join(sentences)
 
 
-def _ended(previous: Publication | None, new: Publication) -> list[str]:
+def _no_longer_public_lines(previous: Publication | None, new: Publication) -> list[str]:
     if previous is None:
         return []
     ended = [key for key in previous.values if key not in new.values]

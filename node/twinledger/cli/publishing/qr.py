@@ -6,7 +6,7 @@ import click
 
 from twinledger.cli.mirror.options import Files, mirror_options
 from twinledger.cli.shell.answers import Answer
-from twinledger.cli.shell.arguments import escaping
+from twinledger.cli.shell.arguments import escape_callback
 from twinledger.cli.shell.completion import complete_twin_id
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
@@ -25,7 +25,7 @@ twinledger twin qr --model Pack --prefix pack-2027 --out run.csv
     "twin_ids",
     metavar="[TWIN]...",
     nargs=-1,
-    callback=escaping(escape_twin_id),
+    callback=escape_callback(escape_twin_id),
     shell_complete=complete_twin_id,
 )
 @click.option("--model", metavar="MODEL", help="All twins of this model that have a page.")
@@ -33,7 +33,7 @@ twinledger twin qr --model Pack --prefix pack-2027 --out run.csv
     "--prefix",
     default="",
     metavar="TEXT",
-    callback=escaping(escape_prefix),
+    callback=escape_callback(escape_prefix),
     help="With --model, only ids that begin with this.",
 )
 @click.option(

@@ -12,7 +12,7 @@ from twinledger.cli.publishing import disclosure
 from twinledger.cli.publishing.shared import site_answer, yes_option
 from twinledger.cli.publishing.site import Site
 from twinledger.cli.shell.answers import Answer
-from twinledger.cli.shell.arguments import escaping
+from twinledger.cli.shell.arguments import escape_callback
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import (
@@ -45,7 +45,7 @@ twinledger publish withdraw --twin pack-7
     "twin_ids",
     multiple=True,
     metavar="TWIN",
-    callback=escaping(escape_twin_id),
+    callback=escape_callback(escape_twin_id),
     help="Only this twin, instead of a model. Repeatable.",
 )
 @click.option("--undo", is_flag=True, help="Give these twins their pages back.")

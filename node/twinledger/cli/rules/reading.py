@@ -8,7 +8,7 @@ import click
 
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.answers import Answer
-from twinledger.cli.shell.arguments import escaping
+from twinledger.cli.shell.arguments import escape_callback
 from twinledger.cli.shell.completion import complete_twin_id
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
@@ -51,7 +51,7 @@ def twin_option[Command: Callable[..., Any]](
         "twin_id",
         metavar="TWIN",
         required=required,
-        callback=escaping(escape_twin_id),
+        callback=escape_callback(escape_twin_id),
         shell_complete=complete_twin_id,
         help=text,
     )

@@ -12,7 +12,7 @@ from twinledger.cli.mirror.options import Files, mirror_options
 from twinledger.cli.rules.checking import problems_answer
 from twinledger.cli.shell import arguments
 from twinledger.cli.shell.answers import Answer, narrate
-from twinledger.cli.shell.arguments import escaping
+from twinledger.cli.shell.arguments import escape_callback
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
@@ -69,7 +69,7 @@ twinledger rule try maker/service@1 --since now-30d --devnet D
     "--twin",
     "twin_id",
     metavar="TWIN",
-    callback=escaping(escape_twin_id),
+    callback=escape_callback(escape_twin_id),
     help="Only this one of the model's twins.",
 )
 @click.option(

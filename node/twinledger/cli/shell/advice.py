@@ -58,7 +58,7 @@ def next_command(step: Step, **values: object) -> str:
     return shells.for_shell(_with_access(step.command(**known | values)))
 
 
-def completed(text: str) -> str:
+def complete_commands(text: str) -> str:
     """Returns a text whose commands in backticks have the user's options."""
     accessible = INLINE.sub(lambda inline: f"`{_with_access(inline[1])}`", text)
     filled = fill_in(accessible, **_own_values())

@@ -29,7 +29,9 @@ _ASSIGNMENT: Final = re.compile(r"[^=+:-][^=:]*=")
 """Looks like PATH=VALUE. A reference designation such as =A1+B2=C3 does not, nor does a URL."""
 
 
-def escaping(escape: Callable[[str], str]) -> Callable[[click.Context, click.Parameter, Any], Any]:
+def escape_callback(
+    escape: Callable[[str], str],
+) -> Callable[[click.Context, click.Parameter, Any], Any]:
     """Returns a click callback that turns own names into the ledger's form.
 
     A command then compares them rightly with what it reads, such as the paths that are private.

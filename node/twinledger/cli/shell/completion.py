@@ -7,7 +7,7 @@ from typing import Final
 
 import click
 
-from twinledger.cli.shell.arguments import escaping
+from twinledger.cli.shell.arguments import escape_callback
 from twinledger.cli.shell.connection import Target, find_target
 from twinledger.client import connect
 from twinledger.core.ledger import names
@@ -52,5 +52,8 @@ async def _twin_ids(target: Target, prefix: str) -> list[str]:
 
 
 twin_argument = click.argument(
-    "twin_id", metavar="TWIN", callback=escaping(escape_twin_id), shell_complete=complete_twin_id
+    "twin_id",
+    metavar="TWIN",
+    callback=escape_callback(escape_twin_id),
+    shell_complete=complete_twin_id,
 )

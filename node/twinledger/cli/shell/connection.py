@@ -23,7 +23,7 @@ from twinledger.cli.shell.consent import implausible_option
 from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS, asking_option, connection_option
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.cli.shell.profiles import from_environment, named_ledger
-from twinledger.cli.shell.sending import Sending
+from twinledger.cli.shell.sending import TransactionSender
 from twinledger.client import (
     AnsweredApproval,
     Identity,
@@ -135,7 +135,7 @@ class Connection:
         """Connects, does the work, and disconnects."""
         # Read a devnet's profile again: this very command may have recorded a certificate in it.
         trusted = self.target.devnet.profile if self.target.devnet else self.target.trusted
-        sending = Sending(self.co_signers)
+        sending = TransactionSender(self.co_signers)
 
         async def connected() -> Result:
             async with connect(
@@ -153,7 +153,7 @@ class Connection:
                         raise OutcomeUnknown(error.transaction, leaderless) from error
                     raise
                 except LedgerError as error:
-                    if (advised := await self._advised(ledger, error)) is error:
+                    if (advised := await self._with_advice(ledger, error)) is error:
                         raise
                     raise advised from error
                 finally:
@@ -172,11 +172,11 @@ class Connection:
             from twinledger.devnet.updating import update_folder
 
             # The next command must not sign as a removed member, nor ask a node that has left.
-            _, views = asyncio.run(Devnet.open(self.target.devnet.path).look())
+            _, views = asyncio.run(Devnet.open(self.target.devnet.path).ask_nodes())
             update_folder(self.target.devnet.path, views)
         return result
 
-    async def _advised(self, ledger: Ledger, error: LedgerError) -> LedgerError:
+    async def _with_advice(self, ledger: Ledger, error: LedgerError) -> LedgerError:
         """Returns an error with the advice that only the command line can give; else itself."""
         is_absent = error.code in _ABSENT and not isinstance(error, Rejected)
         if is_absent and ledger.uncertified_height:

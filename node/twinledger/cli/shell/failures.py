@@ -6,7 +6,7 @@ from contextlib import contextmanager
 
 import click
 
-from twinledger.cli.shell.advice import completed, forget_option
+from twinledger.cli.shell.advice import complete_commands, forget_option
 from twinledger.cli.shell.output import sentence, wants_json, warnings_json
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.json_form import to_json
@@ -26,7 +26,9 @@ def error_text(error: LedgerError) -> str:
     """Returns an error and its next step for people."""
     if error.code is Code.PLATFORM_UNSUPPORTED:
         return f"Error {error.code}: {error.message} {error.next_step}"
-    return sentence(completed(f"Error {error.code}: {error.message}\n  Next: {error.next_step}"))
+    return sentence(
+        complete_commands(f"Error {error.code}: {error.message}\n  Next: {error.next_step}")
+    )
 
 
 def report_with_choices(error: LedgerError, text: str, **choices: object) -> None:
@@ -59,8 +61,8 @@ def error_json(error: LedgerError) -> dict[str, object]:
     """Returns an error as a JSON object; the commands in it have the user's options."""
     return {
         "code": str(error.code),
-        "message": completed(error.message),
-        "next_step": completed(error.next_step),
+        "message": complete_commands(error.message),
+        "next_step": complete_commands(error.next_step),
         **({"fields": dict(error.fields)} if error.fields else {}),
     }
 

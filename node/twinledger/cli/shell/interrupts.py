@@ -60,7 +60,7 @@ class Interrupts:
                     self._task = None
 
         if is_ours:
-            signal.signal(signal.SIGINT, self._pressed)
+            signal.signal(signal.SIGINT, self._on_ctrl_c)
         try:
             result = asyncio.run(listening())
         except asyncio.CancelledError:
@@ -74,7 +74,7 @@ class Interrupts:
             raise KeyboardInterrupt
         return result
 
-    def _pressed(self, *_: object) -> None:
+    def _on_ctrl_c(self, *_: object) -> None:
         """Runs between any two steps of the main thread, its own included."""
         self.count += 1
         if self._task is not None:

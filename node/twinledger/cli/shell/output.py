@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import click
 
-from twinledger.cli.shell.advice import completed
+from twinledger.cli.shell.advice import complete_commands
 from twinledger.core.inputs.findings import Finding, Weight, reported
 from twinledger.core.ledger.escapes import path_name, relationship_name, with_own_names
 from twinledger.core.ledger.json_form import to_json
@@ -155,7 +155,7 @@ class _SdkWarnings:
         if len(self._seen) >= _WARNINGS_MAX:
             self._seen.clear()
         self._seen.add(text)
-        shown = Finding(text.code, completed(text), text.weight, **text.fields)
+        shown = Finding(text.code, complete_commands(text), text.weight, **text.fields)
         self.waiting.append(shown)
         if _JSON not in self._meta or len(self.waiting) >= _WARNINGS_MAX:
             self.print()

@@ -103,16 +103,18 @@ def _part_lines(parts: Sequence[Firing], others: Sequence[Firing]) -> list[str]:
     for (failed, code), twins in sorted(by_code.items()):
         kind = outcome_text("RULE_FAILED" if failed else "RULE_FIRED", code)
         count = plural(len(twins), "related twin")
-        lines.append(f"{kind} {parts[0].rule} on {parts[0].twin_id}, for {count}: {_some(twins)}")
+        lines.append(
+            f"{kind} {parts[0].rule} on {parts[0].twin_id}, for {count}: {_first_names_text(twins)}"
+        )
     if others:
         failures = sum(other.failed for other in others)
-        rules = _some({other.rule for other in others})
+        rules = _first_names_text({other.rule for other in others})
         times = plural(len(others), "time")
         lines.append(f"  their rules ran {times}, and {failures:,} failed: {rules}")
     return [with_own_names(printable(line), legible_quote) for line in lines]
 
 
-def _some(names: Iterable[str]) -> str:
+def _first_names_text(names: Iterable[str]) -> str:
     """Returns the first few of the names that a node gave, such that none can pose as advice."""
     return some([printable(name, _NAME_LENGTH_MAX) for name in sorted(names)]).replace("`", "'")
 

@@ -28,10 +28,10 @@ from twinledger.system.rpc import cancel_and_wait
 
 _WAITING: Final = "Waiting for the outcome of what is in flight. Ctrl-C again stops at once."
 _OF_ASKING: Final = ("ask_approval", "recount_samples")
-_attached: Final["WeakKeyDictionary[Ledger, Sending]"] = WeakKeyDictionary()
+_attached: Final["WeakKeyDictionary[Ledger, TransactionSender]"] = WeakKeyDictionary()
 
 
-class Sending:
+class TransactionSender:
     """The transactions of one connection.
 
     The first Ctrl-C lets those in flight come to their outcome, and nothing more is sent. The
@@ -57,7 +57,7 @@ class Sending:
         self._idle = asyncio.Event()
 
     @staticmethod
-    def of(ledger: Ledger) -> "Sending":
+    def of(ledger: Ledger) -> "TransactionSender":
         """Returns the sender that a command's client is attached to."""
         return _attached[ledger]
 
@@ -75,7 +75,7 @@ class Sending:
     @staticmethod
     def alone(ledger: Ledger) -> Ledger:
         """Leaves out the further signers, whose signatures only an admin may simulate."""
-        return Sending(()).attach(ledger)
+        return TransactionSender(()).attach(ledger)
 
     @contextmanager
     def submitting(self, transaction: SignedTransaction) -> Iterator[None]:

@@ -10,7 +10,7 @@ import click
 from rich.console import Console
 from rich.progress import MofNCompleteColumn, Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
 
-from twinledger.cli.shell.advice import completed
+from twinledger.cli.shell.advice import complete_commands
 from twinledger.cli.shell.answers import (
     Answer,
     is_for_people,
@@ -168,4 +168,6 @@ def line_answer(
 def failure_lines(line: Line, error: LedgerError | None) -> Iterator[str]:
     """Yields the error of one line for people, if it has one."""
     if error is not None:
-        yield sentence(f"line {line.number}: {error.summary}\n  Next: {completed(error.next_step)}")
+        yield sentence(
+            f"line {line.number}: {error.summary}\n  Next: {complete_commands(error.next_step)}"
+        )

@@ -15,7 +15,7 @@ from twinledger.cli.shell.answers import (
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.proving import proof_lines, save_proof
 from twinledger.cli.shell.rendering import read_warnings
-from twinledger.cli.shell.sending import Sending
+from twinledger.cli.shell.sending import TransactionSender
 from twinledger.cli.transactions.lines import Line, check_file, groups_of, only_transaction
 from twinledger.cli.transactions.report import Report
 from twinledger.client import (
@@ -52,7 +52,7 @@ async def submit_lines(
             nothing was sent; otherwise the lines before it have their outcomes by then.
     """
     screening = ledger.screening()
-    sending = Sending.of(ledger)
+    sending = TransactionSender.of(ledger)
     if check_first:
         await check_file(screening, file)
 
@@ -115,7 +115,7 @@ def submit_with_receipt(file: io.BufferedIOBase, out: Path, connection: Connecti
         took_effect.append(receipt)
         try:
             # This sends the same bytes again, so from here on only the proof can fail.
-            transaction = cast("SignedTransaction", Sending.of(ledger).last)
+            transaction = cast("SignedTransaction", TransactionSender.of(ledger).last)
             receipt = await ledger.send(transaction, certified=True)
             return receipt, await ledger.prove(proofs.transaction(receipt.transaction_id))
         except LedgerError as error:

@@ -10,7 +10,7 @@ import click
 
 from twinledger.cli.rules.reading import coming_lines
 from twinledger.cli.shell.answers import Answer, for_people, narrate, warn_programs
-from twinledger.cli.shell.arguments import escaping, time_of
+from twinledger.cli.shell.arguments import escape_callback, time_of
 from twinledger.cli.shell.asking.options import asking_terms, is_buyer
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
@@ -169,7 +169,7 @@ twinledger access explain utility/gateway-1 pump-7 --devnet D
 )
 @click.argument("about", metavar="IDENTITY")
 @twin_argument
-@click.argument("path", default="", callback=escaping(escape_key))
+@click.argument("path", default="", callback=escape_callback(escape_key))
 @connection_options
 def explain(about: str, twin_id: str, path: str, connection: Connection) -> Answer:
     """Shows what an identity may do at a path of a twin, and which grant or denial decides it.

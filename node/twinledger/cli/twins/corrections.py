@@ -10,7 +10,7 @@ from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.cli.shell.answers import (
     Answer,
 )
-from twinledger.cli.shell.arguments import escaping, time_of
+from twinledger.cli.shell.arguments import escape_callback, time_of
 from twinledger.cli.shell.asking.options import ask, asking_terms
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
@@ -56,7 +56,7 @@ twinledger twin correct pack-42 soh 2026-01-01T00:00Z 87 --reason slip --samples
     context_settings=NEGATIVE_VALUES,
 )
 @twin_argument
-@click.argument("series", callback=escaping(escape_path))
+@click.argument("series", callback=escape_callback(escape_path))
 @click.argument("time_us", metavar="TIME", callback=time_of)
 @value_argument("value")
 @click.option("--withdraw", is_flag=True, help="Let the sample no longer count.")
@@ -202,7 +202,7 @@ def _text(value: Any) -> str:
     example="twinledger twin corrections pack-42 soh --from 2026-01-01T00:00Z",
 )
 @twin_argument
-@click.argument("series", callback=escaping(escape_path))
+@click.argument("series", callback=escape_callback(escape_path))
 @click.option("--from", "start", callback=time_of, metavar="TIME", help="Only from this time on.")
 @click.option("--to", "end", callback=time_of, metavar="TIME", help="Only before this time.")
 @partial_option

@@ -9,7 +9,7 @@ import click
 
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.answers import Answer
-from twinledger.cli.shell.arguments import escaping, seconds_of, time_of
+from twinledger.cli.shell.arguments import escape_callback, seconds_of, time_of
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import (
     Connection,
@@ -76,7 +76,7 @@ twinledger twin hand-over box-5 swift --at 2026-03-02T10:00Z --note "dock 3" --d
     "--relationship",
     default=CONTAINS,
     show_default=True,
-    callback=escaping(escape_relationship),
+    callback=escape_callback(escape_relationship),
     metavar="NAME",
     help="The relationship from a twin to those that it contains.",
 )

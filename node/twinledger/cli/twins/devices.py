@@ -6,7 +6,7 @@ from functools import partial
 import click
 
 from twinledger.cli.shell.answers import Answer, narrate, show
-from twinledger.cli.shell.arguments import escaping, seconds_of, unless_assignment
+from twinledger.cli.shell.arguments import escape_callback, seconds_of, unless_assignment
 from twinledger.cli.shell.asking.options import ask, asking_terms
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
@@ -39,7 +39,7 @@ from twinledger.core.inputs.values import read_value
 from twinledger.core.ledger.escapes import escape_path, path_name
 from twinledger.core.ledger.untrusted import printable
 
-_NAME = click.argument("name", callback=escaping(partial(unless_assignment, escape_path)))
+_NAME = click.argument("name", callback=escape_callback(partial(unless_assignment, escape_path)))
 
 
 @exampled_command(

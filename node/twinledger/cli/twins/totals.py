@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from twinledger.cli.shell.answers import Answer, for_people, narrate
-from twinledger.cli.shell.arguments import escaping, time_of
+from twinledger.cli.shell.arguments import escape_callback, time_of
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
@@ -49,7 +49,7 @@ twinledger twin totals pump-7 flow --from 2026-12-24T06:00Z --to 2026-12-24T07:0
 """,
 )
 @twin_argument
-@click.argument("series", callback=escaping(escape_path))
+@click.argument("series", callback=escape_callback(escape_path))
 @click.option(
     "--from",
     "from_us",

@@ -14,7 +14,7 @@ from twinledger.cli.shell.arguments import (
     amounts,
     assignments,
     escape_assignment,
-    escaping,
+    escape_callback,
     time_of,
     unless_assignment,
 )
@@ -26,7 +26,7 @@ from twinledger.cli.shell.dry_runs import dry_run_option, submit_or_simulate, wr
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import expected_version_option
 from twinledger.cli.shell.output import warning_lines
-from twinledger.cli.shell.sending import Sending
+from twinledger.cli.shell.sending import TransactionSender
 from twinledger.client import (
     Code,
     Ledger,
@@ -55,11 +55,11 @@ type _Values = dict[str, PropertyValue]
 NEGATIVE_VALUES: Final = {"ignore_unknown_options": True}
 _VALUED: Final = ("values", "desired")
 _COPIES_ALONE: Final = "--copies is for private values; name their readers with --for"
-_ESCAPED = escaping(escape_assignment)
+_ESCAPED = escape_callback(escape_assignment)
 _DELETE = click.option(
     "--delete",
     multiple=True,
-    callback=escaping(escape_path),
+    callback=escape_callback(escape_path),
     metavar="PATH",
     help="Delete a reported property.",
 )
@@ -117,7 +117,7 @@ def _by_path(texts: Iterable[str], prefix: str = "") -> dict[str, str]:
     return {prefix + path: value for path, _, value in parts}
 
 
-async def _parsed(
+async def _parse_values(
     ledger: Ledger,
     twin_id: str,
     typed: Mapping[str, Any],
@@ -141,7 +141,7 @@ twinledger twin create tank-1 'limits={"low": 0.5, "high": 9.0}' --desired level
 @click.argument(
     "twin_id",
     metavar="TWIN",
-    callback=escaping(functools.partial(unless_assignment, escape_twin_id)),
+    callback=escape_callback(functools.partial(unless_assignment, escape_twin_id)),
 )
 @_VALUES
 @click.option(
@@ -164,13 +164,13 @@ def create(*, dry_run: bool, connection: Connection, **typed: Any) -> Answer:
         raise click.UsageError("--for makes values private, not the twin; name at least one")
     if typed["copies"] and not typed["readers"]:
         raise click.UsageError(_COPIES_ALONE)
-    _creation(typed, *_unfitted(typed))  # finds mistakes before any node is asked
+    _creation(typed, *_values_without_model(typed))  # finds mistakes before any node is asked
     if typed["readers"]:
         return connection.run(lambda ledger: _create_private(ledger, typed, dry_run))
     twin_id = typed["twin_id"]
 
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
-        reported, desired = await _parsed(ledger, twin_id, typed, typed["model"])
+        reported, desired = await _parse_values(ledger, twin_id, typed, typed["model"])
         return await submit_or_simulate(
             ledger, [_creation(typed, reported, desired)], dry_run=dry_run
         )
@@ -179,7 +179,7 @@ def create(*, dry_run: bool, connection: Connection, **typed: Any) -> Answer:
     return write_answer(connection.run(send), notes=notes)
 
 
-def _unfitted(typed: Mapping[str, Any]) -> tuple[_Values, _Values]:
+def _values_without_model(typed: Mapping[str, Any]) -> tuple[_Values, _Values]:
     return assignments(typed["values"]), assignments(typed["desired"])
 
 
@@ -199,8 +199,8 @@ async def _create_private(ledger: Ledger, typed: Mapping[str, Any], dry_run: boo
     twin_id = typed["twin_id"]
     empty = _creation(typed, {}, {})
     # A mistake should leave no empty twin behind, so all is tried out first.
-    reported, desired = await _parsed(ledger, twin_id, typed, typed["model"], strict=True)
-    alone = Sending.alone(ledger)  # a new twin has no sign-off
+    reported, desired = await _parse_values(ledger, twin_id, typed, typed["model"], strict=True)
+    alone = TransactionSender.alone(ledger)  # a new twin has no sign-off
     await alone.simulate(empty)
     puts = await _stage(alone, typed, reported, desired, dry_run=True)
     result: TransactionReceipt | Simulation = await alone.simulate(empty, *puts)
@@ -268,7 +268,7 @@ def set_properties(*, dry_run: bool, connection: Connection, **typed: Any) -> An
         raise click.UsageError("pass either --for or --public")
     if typed["unless_late"] and typed["observed_at"] is None:
         raise click.UsageError("--unless-late needs --observed-at")
-    _update(typed, *_unfitted(typed))  # finds mistakes before any node is asked
+    _update(typed, *_values_without_model(typed))  # finds mistakes before any node is asked
     twin_id = typed["twin_id"]
 
     async def send(ledger: Ledger) -> Answer:
@@ -277,12 +277,12 @@ def set_properties(*, dry_run: bool, connection: Connection, **typed: Any) -> An
         require_public(typed, paths, "delete", "increment")
         puts: list[Operation] = []
         if typed["readers"] or any(private_arguments(typed, name, paths) for name in _VALUED):
-            plain, puts = await _staged(ledger, typed, paths, dry_run=dry_run)
+            plain, puts = await _split_and_stage(ledger, typed, paths, dry_run=dry_run)
             result = await submit_or_simulate(ledger, [*plain, *puts], dry_run=dry_run)
         elif typed["copies"]:
             raise click.UsageError(_COPIES_ALONE)
         else:
-            update = _update(typed, *await _parsed(ledger, twin_id, typed))
+            update = _update(typed, *await _parse_values(ledger, twin_id, typed))
             result = await submit_or_simulate(ledger, [update], dry_run=dry_run)
         return write_answer(result, notes=reader_lines(puts))
 
@@ -303,7 +303,7 @@ def _update(typed: Mapping[str, Any], reported: _Values, desired: _Values) -> Op
     )
 
 
-async def _staged(
+async def _split_and_stage(
     ledger: Ledger, typed: Mapping[str, Any], paths: Collection[str], *, dry_run: bool
 ) -> tuple[list[Operation], list[Operation]]:
     """Stages the private values; returns the operations for the public changes, and for those."""
@@ -316,8 +316,8 @@ async def _staged(
     public = {name: [text for text in typed[name] if text not in private[name]] for name in _VALUED}
     is_mixed = any([*public.values(), typed["delete"], typed["increment"]])
     twin_id = typed["twin_id"]
-    private_reported, private_desired = await _parsed(ledger, twin_id, private)
-    plain = [_update(typed, *await _parsed(ledger, twin_id, public))] if is_mixed else []
+    private_reported, private_desired = await _parse_values(ledger, twin_id, private)
+    plain = [_update(typed, *await _parse_values(ledger, twin_id, public))] if is_mixed else []
     version = None if is_mixed else typed["expected_version"]
     return plain, await _stage(
         ledger, typed, private_reported, private_desired, version, dry_run=dry_run
@@ -437,11 +437,11 @@ def migrate(*, dry_run: bool, connection: Connection, **typed: Any) -> Answer:
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
         if any(typed[name] for name in _VALUED) and not typed["public"]:
             require_public(typed, await ledger.content.private_paths(twin_id), *_VALUED)
-        _unfitted(typed)  # checks their syntax
+        _values_without_model(typed)  # checks their syntax
         model = typed["model"]
         with suppress_codes(Code.MODEL_NOT_FOUND):  # the migration explains that
             model = (await ledger.models.get(model)).model.id
-        reported, desired = await _parsed(ledger, twin_id, typed, model)
+        reported, desired = await _parse_values(ledger, twin_id, typed, model)
         await public_page.warn_if_page_ends(ledger, connection.target, twin_id, model=model)
         changes: dict[str, Any] = {
             "set": reported,

@@ -8,7 +8,7 @@ from twinledger.core.inputs.unit_names import read_unit
 from twinledger.core.ledger.canonical import decode, encode
 
 
-def restated(row: Row, mapping: Destination) -> Row:
+def restate_row(row: Row, mapping: Destination) -> Row:
     """Returns a row as the kind of value, or of temperature, that its mapping states."""
     if row.unit == NUMBER_OR_TEXT and isinstance(mapping, PayloadMapping):
         if mapping.text:

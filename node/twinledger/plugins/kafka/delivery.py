@@ -125,7 +125,7 @@ class Delivery(RowCourier):
         }
         for row in rows:
             by_readers[private.get(row[1:3]) if row.kind == Kind.SAMPLE else None].append(row)
-        return await self._intended(by_readers.pop(None, []), private)
+        return await self._without_leaks(by_readers.pop(None, []), private)
 
     async def _send_private(self, privacy: Privacy, rows: list[Row]) -> None:
         courier = self._courier(privacy)
@@ -139,7 +139,7 @@ class Delivery(RowCourier):
             }
             await self._drop_erased([*erased])
             rows = [row for row in rows if row not in erased]
-        rows = await self._fitted(rows)
+        rows = await self._fit_rows(rows)
         rows = await self._without_invalid(rows, self._writer.session.limits, self._ledger.now_us)
         courier.runs = [*map(run_of, by_subject(rows).values())]
         await courier.check()

@@ -10,7 +10,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 
 from twinledger.client import Identity, connect
 from twinledger.connectors import Outbox, Problem
-from twinledger.connectors.mapping.restating import restated
+from twinledger.connectors.mapping.restating import restate_row
 from twinledger.connectors.metrics import serving_metrics
 from twinledger.connectors.readings import Kind, Row
 from twinledger.core.ledger.deferred import import_deferred
@@ -52,7 +52,7 @@ class _MappedOutbox(Outbox):
 
     def _restated(self, row: Row, /) -> Row:
         sources = self._sources(row.kind, row.twin, row.name)
-        return restated(row, sources[0]) if len(sources) == 1 else row
+        return restate_row(row, sources[0]) if len(sources) == 1 else row
 
     def _telling_marks(self, _gone: object, /) -> dict[str, bytes]:
         return {key: self._marks[key] for key in confirmed_digests(self, self._marks)}

@@ -11,7 +11,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 
 from twinledger.client import Identity
 from twinledger.connectors import Outbox, Problem
-from twinledger.connectors.mapping.restating import restated
+from twinledger.connectors.mapping.restating import restate_row
 from twinledger.connectors.metrics import serving_metrics
 from twinledger.connectors.private_table import Series
 from twinledger.connectors.problems import OTHERS
@@ -69,7 +69,7 @@ class _Outbox(Outbox):
 
     def _restated(self, row: Row, /) -> Row:
         mapping = self._with_unit.get(row.subject)
-        return restated(row, mapping) if mapping else row
+        return restate_row(row, mapping) if mapping else row
 
     def _telling_marks(self, gone: Mapping[Series, Iterable[range]], /) -> dict[str, bytes]:
         return erased_digests(self._marks, gone)

@@ -134,7 +134,7 @@ def restore_content(content: UnlockedContent, settings: Configuration) -> int:
     """
     backup, secret = content.backup, content.secret
     require_data(settings)  # or the content would go to a node that can never serve or erase it
-    with _stopped(settings), as_storage_failure("restore the content"):
+    with _keep_stopped(settings), as_storage_failure("restore the content"):
         store = _store(settings, backup)
         saved = _folders(backup, secret)
         count = copying.restore(saved, store)
@@ -159,11 +159,11 @@ def copy_content(old: Configuration, fresh: Configuration, chain_id: bytes) -> i
     """
     source = old.content_store(chain_id).folders
     target = fresh.content_store(chain_id).folders
-    with _stopped(old), as_storage_failure("copy the content"):
+    with _keep_stopped(old), as_storage_failure("copy the content"):
         return copying.add_missing(source, target)
 
 
-def _stopped(settings: Configuration) -> AbstractContextManager[None]:
+def _keep_stopped(settings: Configuration) -> AbstractContextManager[None]:
     """Refuses a node that runs, and keeps it from starting."""
     data = settings.node.data_dir
     return held(data) if paths.is_dir(data / "log") else nullcontext()

@@ -123,7 +123,10 @@ def rotate(
         forget_transports(folder, held)
 
     height = submit_new_key(
-        connection.run, lambda ledger: ledger.submit(*changes), delete=delete, advice=_kept(folder)
+        connection.run,
+        lambda ledger: ledger.submit(*changes),
+        delete=delete,
+        advice=_kept_key_advice(folder),
     ).height
     valid = [certificate] if drop_old else [*previous[-1:], certificate]
     # Delete at once: a node that lacks the block would sign its votes with a dropped key.
@@ -224,7 +227,7 @@ def _changes(
     return [first, *(update_node(node_id, remove_certificate=der) for der in removed[1:])]
 
 
-def _kept(folder: Path) -> str:
+def _kept_key_advice(folder: Path) -> str:
     return f"the new key stays in {folder}, and the node uses it if the change counts after all"
 
 
@@ -316,7 +319,7 @@ def rotate_signing(
         connection.run_up_to_date,
         lambda ledger: _submit_signing_keys(ledger, settings.node.id, new_keys),
         delete=delete,
-        advice=_kept(folder),
+        advice=_kept_key_advice(folder),
     ).height
     in_use = _await_in_use(settings, next_signer) if WITNESS in new_keys else None
     keys = {name: key.public_key for name, key in new_keys.items()}

@@ -116,21 +116,23 @@ def config_text(
     It records the folders that the environment names, so that every later command finds them.
     """
     client, peer = listen
-    content = _recorded("content", "folder") + _recorded("content", "keys_folder")
+    content = _folder_setting_line("content", "folder") + _folder_setting_line(
+        "content", "keys_folder"
+    )
     return _CONFIG.format(
         id=json.dumps(record.node_id),
         client=json.dumps(client or record.client_address),
         peer=json.dumps(peer or record.peer_address),
         http=f"http = {json.dumps(http)}\n" if http else "",
-        data=_recorded("node", "data_dir", "data"),
-        more=line + _recorded("node", "state_dir"),
-        keys=_recorded("keys", "folder", "keys"),
+        data=_folder_setting_line("node", "data_dir", "data"),
+        more=line + _folder_setting_line("node", "state_dir"),
+        keys=_folder_setting_line("keys", "folder", "keys"),
         allowance=MIB_OF_A_NEW_NODE,
         content=content and f"\n[content]\n{content}",
     )
 
 
-def _recorded(table: str, key: str, default: str = "") -> str:
+def _folder_setting_line(table: str, key: str, default: str = "") -> str:
     """Returns the line for a folder that the environment names, or else for its default."""
     folder = os.environ.get(f"TWINLEDGER_{table}__{key}".upper()) or default
     return f"{key} = {json.dumps(folder, ensure_ascii=False)}\n" if folder else ""
@@ -163,9 +165,11 @@ def own_endpoints(config: Path) -> list[Endpoint]:
     return [Endpoint(address, der, node_id) for der in public_transports(settings.keys.folder)]
 
 
-async def ask_own_status(config: Path, identity: Identity | None, seconds: float) -> NodeStatus:
+async def ask_own_status(
+    config: Path, identity: Identity | None, timeout_seconds: float
+) -> NodeStatus:
     """Returns the status of a settings file's node, or raises CONNECTION_LOST if it is down."""
-    return await status_at(own_endpoints(config), identity, seconds)
+    return await status_at(own_endpoints(config), identity, timeout_seconds)
 
 
 def last_exit(config: Path) -> LastExit | None:

@@ -25,18 +25,18 @@ _ANSWER_S: Final = 3.0
 
 
 async def ask_status(
-    name: str, trusted: Profile, identity: Identity | None, seconds: float
+    name: str, trusted: Profile, identity: Identity | None, timeout_seconds: float
 ) -> NodeStatus:
     """Returns the status of a profile's node, which is named by its id or client address.
 
     Raises:
         LedgerError: NO_SUCH_NODE; as `status_at` does.
     """
-    return await status_at(endpoints_named(name, endpoints_of(trusted)), identity, seconds)
+    return await status_at(endpoints_named(name, endpoints_of(trusted)), identity, timeout_seconds)
 
 
 async def status_at(
-    endpoints: Sequence[Endpoint], identity: Identity | None, seconds: float
+    endpoints: Sequence[Endpoint], identity: Identity | None, timeout_seconds: float
 ) -> NodeStatus:
     """Returns the status of the one node that has these endpoints.
 
@@ -46,13 +46,13 @@ async def status_at(
     tokens = ReadTokens(identity)
     nodes = Nodes(endpoints, tokens)
 
-    async def attempt(node: RemoteNode, seconds: float) -> NodeStatus:
+    async def attempt(node: RemoteNode, timeout_seconds: float) -> NodeStatus:
         if not tokens.chain_id:
-            tokens.learn_chain((await ask_consortium(node, seconds)).chain_id)
-        return await read_status(node, seconds)
+            tokens.learn_chain((await ask_consortium(node, timeout_seconds)).chain_id)
+        return await read_status(node, timeout_seconds)
 
     try:
-        return await Attempts(nodes, Deadline(seconds)).run(attempt)
+        return await Attempts(nodes, Deadline(timeout_seconds)).run(attempt)
     finally:
         await nodes.close()
 

@@ -159,7 +159,7 @@ class Survivor:
             member=member,
             node_id=node_id,
             log_height=log.last_index(),
-            committed_height=_committed(self.stores),
+            committed_height=_committed_height(self.stores),
             signed=StatedHead(signed.size, signed.root)
             if signed is not None and in_epoch
             else None,
@@ -206,7 +206,7 @@ class Survivor:
 
     def _node_of(self, name: MemberName | None) -> tuple[MemberName, NodeId]:
         """Returns a member's node at the newest certified head, where a recovery judges it."""
-        for member, node in self.consortium_at(_certified(self.stores)).nodes:
+        for member, node in self.consortium_at(_certified_height(self.stores)).nodes:
             if member == name:
                 return member, node.node_id
         detail = f"{name} has no node in this backup: let another member's admin sign"
@@ -230,12 +230,12 @@ def survivor(data: Path, scratch: Path | None = None) -> Iterator[Survivor]:
     """
     backup = BackupFolder(data.resolve())
     if backup.exists:
-        with _restored(backup, scratch) as old:
+        with _restore_temporarily(backup, scratch) as old:
             yield old
     else:
         with opened_copy(data, scratch) as (folder, stores):
             if stores.chain.applied_height is not None:
-                _execute_committed(folder, stores, _certified(stores))
+                _execute_committed(folder, stores, _certified_height(stores))
             old = Survivor(folder, stores)
             if old.stores.chain.applied_height is None or not _lacks_certified_state(old):
                 yield old
@@ -247,14 +247,14 @@ def survivor(data: Path, scratch: Path | None = None) -> Iterator[Survivor]:
 def _lacks_certified_state(old: Survivor) -> bool:
     """Returns whether a power cut took the state that the fork's proof needs from the chain."""
     oldest = old.stores.chain.trees.oldest_height
-    return old.certificate is not None and _certified(old.stores) < oldest
+    return old.certificate is not None and _certified_height(old.stores) < oldest
 
 
 def _executed_again(old: Survivor) -> Stores:
     """Closes a working copy's stores, and returns them with a chain that is built anew."""
     folder = old.folder
-    committed = _committed(old.stores)
-    certified = _certified(old.stores)
+    committed = _committed_height(old.stores)
+    certified = _certified_height(old.stores)
     snapshot = folder.snapshots.newest(certified)
     if snapshot is not None and snapshot.manifest.height >= old.stores.log.oldest - 1:
         old.stores.close()
@@ -273,7 +273,7 @@ def _executed_again(old: Survivor) -> Stores:
 
 
 @contextmanager
-def _restored(backup: BackupFolder, scratch: Path | None) -> Iterator[Survivor]:
+def _restore_temporarily(backup: BackupFolder, scratch: Path | None) -> Iterator[Survivor]:
     """Restores a backup into a temporary folder, executes it, and checks its certificates."""
     certificate = backup.newest_certificate
     if certificate is None:
@@ -285,7 +285,7 @@ def _restored(backup: BackupFolder, scratch: Path | None) -> Iterator[Survivor]:
             closing(folder.open_stores()) as stores,
         ):
             stores.heads.note_newest(certificate)
-            _execute_committed(folder, stores, _certified(stores))
+            _execute_committed(folder, stores, _certified_height(stores))
             old = Survivor(folder, stores, is_backup=True)
             _check_certified(old, certificate)
             yield old
@@ -327,7 +327,7 @@ def _execute_committed(folder: DataFolder, stores: Stores, certified: int, known
         chain.apply(genesis_block(Genesis.parse(folder.genesis)))
     applied = chain.applied_height or 0
     parent = Parent.of(chain.header(applied))
-    for entry in log_entries(stores, applied, max(known, _committed(stores))):
+    for entry in log_entries(stores, applied, max(known, _committed_height(stores))):
         execution = step(parent, chain.parent_state, Block.of(entry), folder.chain_id)
         folder.note_protocol(execution.writes.get(PROTOCOL_KEY))
         chain.apply(execution, certified)  # the fork's proof needs the certified state
@@ -335,14 +335,14 @@ def _execute_committed(folder: DataFolder, stores: Stores, certified: int, known
     complete_book(stores.heads, chain, folder.chain_id, ())
 
 
-def _certified(stores: Stores) -> int:
+def _certified_height(stores: Stores) -> int:
     newest = stores.heads.newest
     return head_of(newest).height if newest is not None else 0
 
 
-def _committed(stores: Stores) -> int:
+def _committed_height(stores: Stores) -> int:
     """Returns the newest height known to be committed; a certified height is committed too."""
-    return max(stores.committed, min(_certified(stores), stores.log.last_index()))
+    return max(stores.committed, min(_certified_height(stores), stores.log.last_index()))
 
 
 def begin_folder(
@@ -410,11 +410,11 @@ def _inherited_entries(old: Survivor, recovery: RecoveryFile) -> Iterator[Entry]
         judge(recovery, old.consortium_at(fork), recovery.chain_id)
         old.check_unused(recovery.members)
         configuration = configuration_of(old.configuration_at(fork), recovery)
-        opening = [_opening(old, fork, configuration)]
+        opening = [_opening_entry(old, fork, configuration)]
     return itertools.chain(log_entries(old.stores, log.oldest - 1, min(fork, applied)), opening)
 
 
-def _opening(old: Survivor, fork: int, configuration: Configuration) -> Entry:
+def _opening_entry(old: Survivor, fork: int, configuration: Configuration) -> Entry:
     log = old.stores.log
     index = Index(fork)
     term = Term(log.term(index) + 1)
@@ -454,7 +454,9 @@ def make_statement(data: Path, signer: Identity | MessageSigner) -> SignedStatem
     with survivor(data) as old:
         statement = old.statement(member)
         signed = SignedStatement.parse(build_statement(statement, signers))
-        judged = old.consortium_at(_certified(old.stores)) if old.is_backup else old.consortium
+        judged = (
+            old.consortium_at(_certified_height(old.stores)) if old.is_backup else old.consortium
+        )
         signed.check(judged.member(statement.member))
     return signed
 

@@ -88,7 +88,7 @@ def test_nobody_is_told_to_create_a_twin_that_may_only_be_uncertified(
         yield Mock(uncertified_height=uncertified_height, twins=twins)
 
     monkeypatch.setattr(connection, "connect", connect)
-    monkeypatch.setattr(connection.Sending, "attach", lambda _, ledger: ledger)
+    monkeypatch.setattr(connection.TransactionSender, "attach", lambda _, ledger: ledger)
     printed = run("twin", "get", "major-1", "--profile", profile).stderr
     assert "TWIN_NOT_FOUND: There is no such twin: major-1." in printed
     assert advice in printed.partition("Next:")[2]

@@ -11,7 +11,7 @@ import pytest
 from tests.unit.plugins.mqtt.outbox_in_memory import OutboxInMemory
 from twinledger.client import Code, LedgerError, Twin
 from twinledger.connectors.fitting import fitted
-from twinledger.connectors.mapping.restating import restated
+from twinledger.connectors.mapping.restating import restate_row
 from twinledger.core.inputs.times import microseconds
 from twinledger.core.ledger.canonical import decode
 from twinledger.plugins.mqtt import publishing
@@ -133,7 +133,8 @@ def test_a_payload_in_doubt_keeps_its_digits_until_a_model_or_its_mapping_decide
             {"topic": "a", "twin": "a", "series": "s", key: True}
         )
         assert (
-            decode(fitted(restated(reading.row(), mapping), None, is_untyped=True).value) == value
+            decode(fitted(restate_row(reading.row(), mapping), None, is_untyped=True).value)
+            == value
         )
         assert Plant({key: True}).send(text).values == [value]
 

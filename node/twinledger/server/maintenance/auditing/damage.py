@@ -94,7 +94,7 @@ def damages(folder: Path, opened: Path) -> Iterator[Damage]:
             yield Damage(target, "lost", _lose_record(name, key), advice)
     for store in stores:
         for pattern, parts in _STORE_FILES.items():
-            if any(_filled(store, pattern)):
+            if any(_nonempty_files(store, pattern)):
                 flip = _flip_file(store.name, pattern, parts)
                 yield Damage(f"{store.name}/{pattern}", "a byte flipped", flip)
     yield from _of_a_snapshot(folder)
@@ -109,7 +109,7 @@ def _of_a_snapshot(folder: Path) -> Iterator[Damage]:
         snapshot = path.parent.relative_to(folder)
         parts = {"manifest": "manifest", path.name: "chunk", CERTIFICATES_NAME: "certificates"}
         for name, target in parts.items():
-            if any(_filled(folder / snapshot, name)):
+            if any(_nonempty_files(folder / snapshot, name)):
                 flip = _flip_file(str(snapshot), name)
                 yield Damage(f"{target} of a snapshot", "a byte flipped", flip)
 
@@ -166,7 +166,7 @@ def _flip_file(store: str, pattern: str, parts: int = 2) -> Callable[[Path], Non
     """
 
     def do(folder: Path) -> None:
-        path = max(_filled(folder / store, pattern), key=lambda file: file.stat().st_size)
+        path = max(_nonempty_files(folder / store, pattern), key=lambda file: file.stat().st_size)
         content = path.read_bytes()
         content = _flipped(content, len(content) // parts)
         path.unlink()
@@ -175,7 +175,7 @@ def _flip_file(store: str, pattern: str, parts: int = 2) -> Callable[[Path], Non
     return do
 
 
-def _filled(store: Path, pattern: str) -> Iterator[Path]:
+def _nonempty_files(store: Path, pattern: str) -> Iterator[Path]:
     return (path for path in store.glob(pattern) if path.stat().st_size)
 
 

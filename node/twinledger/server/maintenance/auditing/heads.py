@@ -110,16 +110,16 @@ class _BookChecker:
 
     def missing(self, applied: int, keys: set[bytes]) -> Iterator[Finding]:
         """Yields a finding for each required record that the book lacks."""
-        certified = self._certified()
+        certified = self._certified_size()
         for size, change in self._changes.items():
             if change.height <= applied and members_key(change.height) not in keys:
                 key = members_key(change.height)
                 yield Finding(change.height, _STORE, name_head_record(key), "is missing", key)
-            if self._opening() < size < certified and change_key(size) not in keys:
+            if self._opening_size() < size < certified and change_key(size) not in keys:
                 key = change_key(size)
                 yield Finding(change.height, _STORE, name_head_record(key), "is missing", key)
 
-    def _certified(self) -> int:
+    def _certified_size(self) -> int:
         """Returns the newest certificate's size, or 0 if it is not of the replay's last epoch.
 
         A certificate of a later epoch means that the replay did not reach that epoch's opening
@@ -134,7 +134,7 @@ class _BookChecker:
         origin = origin_of(self._chain_id, Consortium.decode(reached).epoch)
         return head.size if head is not None and head.origin == origin else 0
 
-    def _opening(self) -> int:
+    def _opening_size(self) -> int:
         """Returns the size at which the epoch opened; the recovery covers certificates up to it."""
         changes = self._changes.values()
         opened = [change.size for change in changes if change.before.epoch != change.after.epoch]
