@@ -9,7 +9,7 @@ from twinledger.client.plans.consequences.rulebook import Rulebook
 from twinledger.client.plans.consequences.terms import sale_warning
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.model_records import resolve
-from twinledger.client.reading.twin_rules import following
+from twinledger.client.reading.twin_rules import rules_following_sale
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.receipts import TransactionReceipt
@@ -258,7 +258,7 @@ class AccessControl:
         Raises:
             Rejected: RULES_NOT_AGREED or PARTY_MISSING among others.
         """
-        operation = await transferring(
+        operation = await prepare_transfer(
             self._session, twin_id, new_owner, rules, expected_version, timeout_seconds
         )
         operation.transfer_twin.keeps_custody = keep_custody
@@ -352,7 +352,7 @@ def _fleet_scope(model: str) -> Finding:
     return Finding("FLEET_SCOPE", text, Weight.NOTE)
 
 
-async def transferring(
+async def prepare_transfer(
     session: Session,
     twin_id: str,
     new_owner: str,
@@ -362,7 +362,11 @@ async def transferring(
 ) -> Operation:
     """Returns the operation of `AccessControl.transfer`."""
     may_follow = rules is None or len(rules) > 0
-    coming = await following(session, twin_id, new_owner, timeout_seconds) if may_follow else ()
+    coming = (
+        await rules_following_sale(session, twin_id, new_owner, timeout_seconds)
+        if may_follow
+        else ()
+    )
     if rules is None:
         rules = [rule.id for rule in coming]
         if rules:

@@ -131,7 +131,7 @@ class CustodyChanges:
         writer, seconds = self._writer, timeout_seconds
         request = HandOverRequest(twin_id, receiver, at, note, with_parts, relationship)
         signers = [*writer.co_authors(authors), *writer.sender.co_authors]
-        custody, changes = await handing_over(writer, request, signers, seconds)
+        custody, changes = await prepare_hand_over(writer, request, signers, seconds)
         parts = tuple(change.hand_over.twin_id for change in changes[1:])
         result = HandOver(twin_id, custody.custodian, receiver, parts)
         is_direct = receiver in {
@@ -175,11 +175,11 @@ class CustodyChanges:
 
         The custodian stays. From then on the owner can hand the twin over in its place.
         """
-        operation = await reporting(self._writer, twin_id, reason, lost=lost, at=at)
+        operation = await prepare_report(self._writer, twin_id, reason, lost=lost, at=at)
         return await self._writer.commit(operation, timeout_seconds)
 
 
-async def reporting(
+async def prepare_report(
     writer: Writer, twin_id: str, reason: str, *, lost: bool, at: Time | None = None
 ) -> Operation:
     """Returns the operation of `CustodyChanges.report`."""
@@ -187,8 +187,8 @@ async def reporting(
     return operations.report_custody(twin_id, custodian, reason, lost=lost, at=at)
 
 
-async def handing_over(
-    writer: Writer, request: HandOverRequest, signers: Sequence[str], seconds: float | None
+async def prepare_hand_over(
+    writer: Writer, request: HandOverRequest, signers: Sequence[str], timeout_seconds: float | None
 ) -> tuple[Custody, list[Operation]]:
     """Returns a twin's custody, and the operations that hand it over with its parts.
 
@@ -196,7 +196,7 @@ async def handing_over(
     """
     twin_id = request.twin_id
     receiver = names.member(request.receiver)
-    state = await writer.session.read(read_consortium, seconds)
+    state = await writer.session.read(read_consortium, timeout_seconds)
     Feature.CUSTODY.require(state.protocol_in_force)
     if state.consortium.member(receiver) is None:
         raise LedgerError(Code.MEMBER_NOT_FOUND, receiver)
@@ -210,9 +210,9 @@ async def handing_over(
         when = moment(first.hand_over.observed_at_us)
         raise LedgerError(Code.BAD_HAND_OVER_TIME, f"{when} is in the future")
     changes = [first]
-    changes += await _parts(writer, first, request, seconds)
+    changes += await _parts(writer, first, request, timeout_seconds)
     await _refuse_pending(
-        writer, custody, {change.hand_over.twin_id for change in changes}, seconds
+        writer, custody, {change.hand_over.twin_id for change in changes}, timeout_seconds
     )
     return custody, changes
 
@@ -238,15 +238,15 @@ def _require_giver(custody: Custody, members: set[str], receiver: str) -> None:
 
 
 async def _parts(
-    writer: Writer, first: Operation, request: HandOverRequest, seconds: float | None
+    writer: Writer, first: Operation, request: HandOverRequest, timeout_seconds: float | None
 ) -> list[Operation]:
     """Returns the hand-overs of all that a twin contains, each after that of its container."""
-    whole, name = first.hand_over, request.relationship
+    outermost, name = first.hand_over, request.relationship
     changes = list[Operation]()
-    met = {whole.twin_id}
-    containers = [whole.twin_id]
+    met = {outermost.twin_id}
+    containers = [outermost.twin_id]
     for container in containers:  # the list grows
-        twin = await writer.reads.twin(container, seconds)
+        twin = await writer.reads.twin(container, timeout_seconds)
         inside = [
             relationship.target_id
             for relationship in twin.relationships
@@ -257,7 +257,7 @@ async def _parts(
         ]
         warn(_full_series(twin))
         if len(met) + len(inside) > PARTS_MAX and request.with_parts:
-            detail = f"{whole.twin_id} has over {PARTS_MAX} parts; hand them over in groups"
+            detail = f"{outermost.twin_id} has over {PARTS_MAX} parts; hand them over in groups"
             raise LedgerError(Code.APPROVAL_TOO_LARGE, detail)
         met.update(inside)
         holders = await custodians(writer.reads, inside)
@@ -269,8 +269,8 @@ async def _parts(
             changes.append(
                 operations.hand_over(
                     part,
-                    whole.giver,
-                    whole.receiver,
+                    outermost.giver,
+                    outermost.receiver,
                     at=request.at,
                     container=container,
                     relationship=name,
@@ -292,17 +292,17 @@ def _full_series(twin: Twin) -> Iterator[Finding]:
 
 
 def _check_part(part: str, record: CustodyRecord | None, first: Operation) -> None:
-    whole = first.hand_over
-    if record is None or record.custodian != whole.giver:
+    outermost = first.hand_over
+    if record is None or record.custodian != outermost.giver:
         holder = record.custodian if record else "somebody else"
         raise LedgerError(Code.NOT_CUSTODIAN, f"{part} is with {holder}")
-    if whole.HasField("observed_at_us") and whole.observed_at_us < record.since_us:
-        detail = f"{part} came to {whole.giver} only on {moment(record.since_us)}"
+    if outermost.HasField("observed_at_us") and outermost.observed_at_us < record.since_us:
+        detail = f"{part} came to {outermost.giver} only on {moment(record.since_us)}"
         raise LedgerError(Code.BAD_HAND_OVER_TIME, detail)
 
 
 async def _refuse_pending(
-    writer: Writer, custody: Custody, twin_ids: set[str], seconds: float | None
+    writer: Writer, custody: Custody, twin_ids: set[str], timeout_seconds: float | None
 ) -> None:
     """Refuses a second offer. Of two that are made in the same moment, only one can be accepted."""
     reads = ApprovalReads(writer.session, None)
@@ -320,14 +320,18 @@ async def _refuse_pending(
             offer = next((hand_over for hand_over in offers if hand_over.twin_id in twin_ids), None)
             if offer is None or names.member_of(approval.asked.identity) not in givers:
                 continue
-            _, preview = await reads.one(approval.number, seconds, with_preview=True)
+            _, preview = await reads.one(approval.number, timeout_seconds, with_preview=True)
             if not preview.outdated and offer.giver == custody.custodian:
                 detail = f"approval {approval.number} offers {offer.twin_id} to {offer.receiver}"
                 raise LedgerError(Code.HAND_OVER_PENDING, detail)
 
 
 async def _attach(
-    writer: Writer, operation: Operation, custody: Custody, photo: Path, seconds: float | None
+    writer: Writer,
+    operation: Operation,
+    custody: Custody,
+    photo: Path,
+    timeout_seconds: float | None,
 ) -> None:
     """Attaches a photo, and names it in a hand-over."""
     message = operation.hand_over
@@ -342,6 +346,6 @@ async def _attach(
         {f"member:{member}" for member in (custody.owner, message.giver, message.receiver)}
     )
     receipt = await Contents(session, writer, reads, Opener(session)).attach(
-        message.twin_id, photo, name=message.photo, readers=readers, timeout_seconds=seconds
+        message.twin_id, photo, name=message.photo, readers=readers, timeout_seconds=timeout_seconds
     )
     message.photo_version = receipt.events[0].version

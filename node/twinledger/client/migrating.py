@@ -85,13 +85,13 @@ class Migration:
         update: Operation,
         model: str,
         unrelate: Iterable[str],
-        seconds: float | None,
+        timeout_seconds: float | None,
     ) -> "Migration":
         """Takes the twin and the changes from an update. `unrelate` has each NAME/TARGET."""
         ends = (text.partition("/") for text in unrelate)
         links = [(escape_relationship(name), escape_twin_id(target)) for name, _, target in ends]
         twin_id, changes = update.update_twin.twin_id, update.update_twin.changes
-        return cls(writer, twin_id, model, changes, links, seconds)
+        return cls(writer, twin_id, model, changes, links, timeout_seconds)
 
     async def run[Result](self, attempt: Attempt[Result]) -> Result:
         """Attempts the migration, again while the twin's lists change under it."""

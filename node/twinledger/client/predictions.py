@@ -176,12 +176,14 @@ class Predictions:
         with consenting(public):
             return await self._writer.commit_all(changes, timeout_seconds)
 
-    async def _require_public(self, prediction: Prediction, seconds: float | None) -> None:
+    async def _require_public(self, prediction: Prediction, timeout_seconds: float | None) -> None:
         used = {(source.twin_id, source.series) for source in prediction.inputs}
         used.add((prediction.target.twin_id, prediction.target.series))
         for twin_id in sorted(dict(used)):
             with suppress_codes(Code.TWIN_NOT_FOUND):
-                for series in (await self._reads.complete_twin(twin_id, seconds)).private_series:
+                for series in (
+                    await self._reads.complete_twin(twin_id, timeout_seconds)
+                ).private_series:
                     if (twin_id, series.name) in used:
                         detail = (
                             f"{series.name} of {twin_id}, but a prediction reaches every member and"

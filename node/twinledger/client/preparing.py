@@ -70,7 +70,7 @@ class Preparations:
         timeout_seconds: Seconds | None = None,
     ) -> list[Operation]:
         """Prepares `AccessControl.transfer`, with the rules that follow the twin."""
-        sale = await access.transferring(
+        sale = await access.prepare_transfer(
             self._writer.session, twin_id, new_owner, rules, expected_version, timeout_seconds
         )
         sale.transfer_twin.keeps_custody = keep_custody
@@ -117,7 +117,7 @@ class Preparations:
         self, twin_id: TwinName, reason: str, *, lost: bool, at: Time | None = None
     ) -> list[Operation]:
         """Prepares `CustodyChanges.report`."""
-        return [await custody.reporting(self._writer, twin_id, reason, lost=lost, at=at)]
+        return [await custody.prepare_report(self._writer, twin_id, reason, lost=lost, at=at)]
 
     async def correct(
         self,
@@ -180,7 +180,7 @@ class Preparations:
         timeout_seconds: Seconds | None = None,
     ) -> PreparedChange:
         """Prepares `Contents.share`."""
-        transactions = await contents.sharing(
+        transactions = await contents.prepare_share(
             self._contents,
             twin_id,
             name,
@@ -203,7 +203,7 @@ class Preparations:
     ) -> PreparedChange:
         """Prepares `Contents.unshare`."""
         return PreparedChange(
-            await contents.unsharing(self._contents, twin_id, name, readers, timeout_seconds)
+            await contents.prepare_unshare(self._contents, twin_id, name, readers, timeout_seconds)
         )
 
     async def erase(
@@ -225,7 +225,9 @@ class Preparations:
             for series, bindings in selection.series.periods.items()
         }
         return PreparedChange(
-            selection.erasing(), erased_contents=selection.contents, erased_series=series_readers
+            selection.erase_transactions(),
+            erased_contents=selection.contents,
+            erased_series=series_readers,
         )
 
     async def admit(

@@ -480,13 +480,13 @@ async def rule_addition(
     writer: Writer,
     rule: RuleSource,
     offer_to: Sequence[str],
-    seconds: float | None,
+    timeout_seconds: float | None,
     *,
     accept: bool,
 ) -> list[Operation]:
     """Returns the operations that `RuleRegistry.add` would submit."""
     rules = RuleRegistry(writer.session, writer, writer.reads)
-    _, changes = await rules._addition(rule, offer_to, accept, seconds)  # noqa: SLF001 - own module
+    _, changes = await rules._addition(rule, offer_to, accept, timeout_seconds)  # noqa: SLF001 - own module
     return [*changes]
 
 

@@ -90,11 +90,11 @@ class SeriesReader:
         private = await self._private(is_empty=not public)
         return await private.corrections(public, times_us) if private else public
 
-    async def totals(self, from_us: int, to_us: int, seconds: float | None) -> Totals:
+    async def totals(self, from_us: int, to_us: int, timeout_seconds: float | None) -> Totals:
         """Returns the totals of whole hours."""
         request = twin_requests.totals(self.twin_id, self.series, from_us, to_us)
-        public = (await self.reads.totals(request, seconds))[0]
-        private = await self._private(is_empty=not public.count, seconds=seconds)
+        public = (await self.reads.totals(request, timeout_seconds))[0]
+        private = await self._private(is_empty=not public.count, timeout_seconds=timeout_seconds)
         return await private.totals(public) if private else public
 
     async def hours(self, from_us: int, to_us: int) -> AsyncGenerator[Totals]:
@@ -119,12 +119,12 @@ class SeriesReader:
             yield completed(row) if completed else row
 
     async def _private(
-        self, *, is_empty: bool, height: int | None = None, seconds: float | None = None
+        self, *, is_empty: bool, height: int | None = None, timeout_seconds: float | None = None
     ) -> "answers.PrivatePart | None":
         """Returns the private part. `is_empty` says whether the read found nothing in public."""
-        record = await self.reads.private_series(self.twin_id, self.series, seconds)
+        record = await self.reads.private_series(self.twin_id, self.series, timeout_seconds)
         if record and (height is None or record.bindings[0].begun <= height):
-            calls = holder_calls.HolderCalls(self.session, self.reads, seconds)
+            calls = holder_calls.HolderCalls(self.session, self.reads, timeout_seconds)
             own = pages.SeriesPages(calls, self.twin_id, record, height)
             return answers.PrivatePart(own, must_be_whole=self.must_be_whole)
         if is_empty and self.must_exist:

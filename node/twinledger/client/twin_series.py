@@ -320,9 +320,9 @@ class TwinSeries:
         Raises:
             LedgerError: as `samples`, but never PRUNED; BAD_REQUEST for other bounds.
         """
-        return await self._series(twin_id, series, partial).totals(
-            microseconds(start), microseconds(end), timeout_seconds
-        )
+        from_us = microseconds(start)
+        to_us = microseconds(end)
+        return await self._series(twin_id, series, partial).totals(from_us, to_us, timeout_seconds)
 
     async def hourly_totals(
         self, twin_id: TwinName, series: PathName, start: Time, end: Time, *, partial: bool = False

@@ -250,7 +250,7 @@ class Twins(TwinSeries):
         model = await self._writer.planner.resolver.registered(model)
         migration = migrating.Migration.of(self._writer, update, model, unrelate, timeout_seconds)
         attempt = partial(
-            self._writer.apply, seconds=timeout_seconds, authors=authors, dry_run=dry_run
+            self._writer.apply, timeout_seconds=timeout_seconds, authors=authors, dry_run=dry_run
         )
         with consenting(public):
             self._opener.private.check(twin_id, update.update_twin.changes)

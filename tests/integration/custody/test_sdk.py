@@ -189,11 +189,11 @@ def test_a_draft_of_an_approval_shows_no_condition_to_who_may_not_read_the_box(
     site.client().access.revoke(box, f"identity:{DOCK}", [Permission.READ], path="event/audit")
     accept(site, POLAR, offer(site, "maker", box, "polar"))
     site.client().custody.report(box, "no answer", lost=False)
-    handing_over = handing.handing_over
+    prepare_hand_over = handing.prepare_hand_over
 
     async def planned(*arguments):
         """Has the client ask for a draft in which its own member receives the box."""
-        record, changes = await handing_over(*arguments)
+        record, changes = await prepare_hand_over(*arguments)
         changes[0].hand_over.receiver = "maker"
         return record, changes
 
@@ -201,7 +201,7 @@ def test_a_draft_of_an_approval_shows_no_condition_to_who_may_not_read_the_box(
         both = [site.identity(name), site.identity(SWIFT)]
         return site.client(name).custody.hand_over(box, "swift", authors=both)
 
-    monkeypatch.setattr(handing, "handing_over", planned)
+    monkeypatch.setattr(handing, "prepare_hand_over", planned)
     assert "may not read all" in refusal(at_once, DOCK).detail
 
 

@@ -25,7 +25,7 @@ from twinledger.client import (
 )
 from twinledger.client import operations as op
 from twinledger.client.plans.consequences.cache import RuleCache
-from twinledger.client.plans.rehearsing.casting import Cast
+from twinledger.client.plans.rehearsing.casting import SimulatedTwins
 from twinledger.client.rule_text.parser import parse_rule
 from twinledger.core.ledger.json_form import to_json
 
@@ -522,12 +522,14 @@ def test_standard_input_is_rehearsed_with_the_lines_before_its_first_old_sample(
 
 
 def test_only_twins_that_old_samples_can_reach_are_read(machine, site, tmp_path, monkeypatch):
-    cooler, read, original = Machine(site, tmp_path), [], Cast._read
+    cooler, read, original = Machine(site, tmp_path), [], SimulatedTwins._read
     machine.ledger.twins.create(sibling := f"{machine.id}-sibling", model=machine.id)
     for each in (machine.id, sibling):
         machine.ledger.twins.relate(each, "cooler", cooler.id)
     machine.rules(f"when {HEAT} && related(cooler).{HEAT} then send stop within 1m")
-    monkeypatch.setattr(Cast, "_read", lambda cast, it: read.append(it) or original(cast, it))
+    monkeypatch.setattr(
+        SimulatedTwins, "_read", lambda cast, it: read.append(it) or original(cast, it)
+    )
     assert not submit_lines(machine, op.record(machine.id, {"heat": [(ago(0), 60.0)]})).exit_code
     machine.ledger.twins.record(machine.id, {"unread": log(1)})
     assert read == []

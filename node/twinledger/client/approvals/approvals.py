@@ -193,7 +193,7 @@ class Approvals:
             trial = await self._try_recounted(recountings, operation, timeout_seconds)
         if dry_run:
             return await self._answered(approval, trial, dry_run=True)
-        commit = partial(self._writer.commit_all, seconds=timeout_seconds)
+        commit = partial(self._writer.commit_all, timeout_seconds=timeout_seconds)
         if not recountings:
             receipt = await commit([operation])
             recountings = await recount() if lacks_recount(receipt) else []
@@ -205,13 +205,13 @@ class Approvals:
         return answered
 
     async def _try_recounted(
-        self, recountings: Sequence[Recounting], answer: Operation, seconds: float | None
+        self, recountings: Sequence[Recounting], answer: Operation, timeout_seconds: float | None
     ) -> TransactionReceipt | None:
         """Does as `_try` for an answer after its recounts; None unless they fit one transaction."""
         first, *more = await recountings[0].transactions([answer])
         if more or recountings[1:]:
             return None
-        return (await self._writer.simulate_as_is(first, seconds)).receipt
+        return (await self._writer.simulate_as_is(first, timeout_seconds)).receipt
 
     async def decline(
         self, number: Count, reason: str = "", *, timeout_seconds: Seconds | None = None
@@ -234,19 +234,21 @@ class Approvals:
         return await self._refuse(number, reason, timeout_seconds, withdraws=True)
 
     async def _refuse(
-        self, number: int, reason: str, seconds: float | None, *, withdraws: bool
+        self, number: int, reason: str, timeout_seconds: float | None, *, withdraws: bool
     ) -> AnsweredApproval:
-        approval, operation = await self._refusal(number, reason, seconds, withdraws=withdraws)
-        return await self._answered(approval, await self._writer.commit(operation, seconds))
+        approval, operation = await self._refusal(
+            number, reason, timeout_seconds, withdraws=withdraws
+        )
+        return await self._answered(approval, await self._writer.commit(operation, timeout_seconds))
 
     async def _refusal(
-        self, number: int, reason: str, seconds: float | None, *, withdraws: bool
+        self, number: int, reason: str, timeout_seconds: float | None, *, withdraws: bool
     ) -> tuple[Approval, Operation]:
         """Returns the one operation behind both, unless it would do the other."""
-        approval = await self.get(number, timeout_seconds=seconds)
+        approval = await self.get(number, timeout_seconds=timeout_seconds)
         _require_open(approval, approval.hash)
         operation = operations.decline(number, approval.hash, reason)
-        trial = await self._try(operation, seconds)
+        trial = await self._try(operation, timeout_seconds)
         if trial and (trial.events[0].kind is EventKind.APPROVAL_WITHDRAWN) != withdraws:
             own, other = ("decline", "withdraw") if withdraws else ("withdraw", "decline")
             name = self._writer.sender.signer().identity
@@ -254,10 +256,12 @@ class Approvals:
             raise LedgerError(Code.BAD_REQUEST, f"{detail}. {_NOT_SENT}")
         return approval, operation
 
-    async def _try(self, answer: Operation, seconds: float | None) -> TransactionReceipt | None:
+    async def _try(
+        self, answer: Operation, timeout_seconds: float | None
+    ) -> TransactionReceipt | None:
         """Returns the receipt that an answer would get; None if this identity may not know it."""
         try:
-            return (await self._writer.simulate_as_is([answer], seconds)).receipt
+            return (await self._writer.simulate_as_is([answer], timeout_seconds)).receipt
         except LedgerError as error:
             # To a simulation hidden twins are absent, which looks like a change of the ground.
             # A recount that a rule lacks is presented with the answer.
@@ -284,7 +288,7 @@ class Approvals:
         return AnsweredApproval(approval, status, tuple(waits_for), code, detail, receipt)
 
 
-async def declining(approvals: Approvals, number: int, reason: str) -> Operation:
+async def prepare_decline(approvals: Approvals, number: int, reason: str) -> Operation:
     """Returns the operation of `Approvals.decline`, after the same checks."""
     return (await approvals._refusal(number, reason, None, withdraws=False))[1]  # noqa: SLF001
 

@@ -174,13 +174,15 @@ class Asker:
             room.pack((str(n), Cost.of(operation, limits), operation) for n, operation in items)
         )
 
-    async def _refuse_private(self, waiting: Sequence[Operation], seconds: float | None) -> None:
+    async def _refuse_private(
+        self, waiting: Sequence[Operation], timeout_seconds: float | None
+    ) -> None:
         """Raises PROPERTY_IS_PRIVATE, also for an erased path, which a direct write could free."""
         session, reads = self._session, self._writer.reads
         contents = Contents(session, self._writer, reads, Opener(session))
         paths = PlainValues([_asking_for(waiting)]).paths
         for twin_id in dict.fromkeys(twin_id for twin_id, _ in paths):
-            for private in await contents.private_paths(twin_id, timeout_seconds=seconds):
+            for private in await contents.private_paths(twin_id, timeout_seconds=timeout_seconds):
                 if any(twin == twin_id and overlap(path, private) for twin, path in paths):
                     detail = f"an approval holds no value for {private} of {twin_id}"
                     raise LedgerError(Code.PROPERTY_IS_PRIVATE, f"{detail}; nothing was sent")

@@ -42,7 +42,7 @@ class Selection:
             self._of_buyer = self.contents
             self.contents = []
 
-    def sharing(
+    def share_transactions(
         self, readers: frozenset[str], keep_days: int | None, *, makes_private: bool
     ) -> list[list[Operation]]:
         """Returns the transactions of `Contents.share`."""
@@ -60,13 +60,13 @@ class Selection:
             if keep_days is not None:
                 raise LedgerError(Code.BAD_REQUEST, f"{name} is no series, so it cannot expire")
             return [selecting.sharing_changes(self.twin.id, self.contents, readers, adding=True)]
-        if not (binds := self.series.sharing({*readers}, keep_days, adds=makes_private)):
+        if not (binds := self.series.share_operations({*readers}, keep_days, adds=makes_private)):
             self.series.require_periods()
             detail = f"{name} of {self.twin.id} has those readers and that retention already"
             raise LedgerError(Code.BAD_READERS, detail)
         return in_transactions([], binds, self._limits)
 
-    def unsharing(self, readers: frozenset[str]) -> list[list[Operation]]:
+    def unshare_transactions(self, readers: frozenset[str]) -> list[list[Operation]]:
         """Returns the transactions of `Contents.unshare`."""
         self._require_any()
         twin_id = self.twin.id
@@ -82,22 +82,22 @@ class Selection:
                 raise LedgerError(Code.BAD_READERS, f"{detail}, and only those can be removed")
         if of_contents or not self.series.periods:
             changes = selecting.sharing_changes(twin_id, self.contents, of_contents, adding=False)
-        warn([*self.series.unreached(readers), *self._left_by_unsharing(readers)])
-        return in_transactions([changes], self.series.unsharing(readers), self._limits)
+        warn([*self.series.other_owner_warnings(readers), *self._left_by_unsharing(readers)])
+        return in_transactions([changes], self.series.unshare_operations(readers), self._limits)
 
-    def erasing(self) -> list[list[Operation]]:
+    def erase_transactions(self) -> list[list[Operation]]:
         """Returns the transactions of `Contents.erase`."""
         twin, limits = self.twin, self._limits
         left = selecting.left_by_erasure(twin, self._name)
         if left and not (self._records or self.series.records):
             raise LedgerError(Code.CONTENT_NOT_FOUND, f"{self._name or twin.id}; {left[0]}")
         self._require_any()
-        warn([*left, *self.series.unreached(), *self._still_stored([])])
+        warn([*left, *self.series.other_owner_warnings(), *self._still_stored([])])
         erasures = [operations.erase_content(twin.id, content.path) for content in self.contents]
         most = limits.max_block_work // (_ERASURE_WORK * self._authors)
         count = max(1, min(limits.max_operations, most))
         parts = [erasures[start : start + count] for start in range(0, len(erasures), count)]
-        return in_transactions(parts, self.series.erasing(), limits)
+        return in_transactions(parts, self.series.erase_operations(), limits)
 
     def _require_any(self) -> None:
         if not self.contents:

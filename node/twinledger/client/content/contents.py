@@ -368,7 +368,7 @@ class Contents:
         Raises:
             LedgerError: as `Ledger.submit`; CONTENT_NOT_FOUND, CONTENT_ERASED.
         """
-        changes = await sharing(
+        changes = await prepare_share(
             self,
             twin_id,
             name,
@@ -401,7 +401,7 @@ class Contents:
         remaining holder has the content (CONTENT_UNAVAILABLE). Of a private series it reaches the
         periods of one owner, and warns of the others. Otherwise it is as `share`.
         """
-        changes = await unsharing(self, twin_id, name, readers, timeout_seconds, len(authors))
+        changes = await prepare_unshare(self, twin_id, name, readers, timeout_seconds, len(authors))
         return await self._apply(changes, timeout_seconds, authors, dry_run)
 
     async def erase(
@@ -425,17 +425,17 @@ class Contents:
         selection = await selected(
             self, twin_id, name, timeout_seconds, len(authors), to_erase=True
         )
-        return await self._apply(selection.erasing(), timeout_seconds, authors, dry_run)
+        return await self._apply(selection.erase_transactions(), timeout_seconds, authors, dry_run)
 
     async def _apply(
         self,
         transactions: Sequence[Sequence[Operation]],
-        seconds: float | None,
+        timeout_seconds: float | None,
         authors: Sequence[Identity],
         dry_run: bool,
     ) -> TransactionReceipt | Simulation:
         return [
-            await self._writer.apply(transaction, seconds, authors, dry_run)
+            await self._writer.apply(transaction, timeout_seconds, authors, dry_run)
             for transaction in transactions
         ][-1]
 
@@ -510,9 +510,9 @@ class Contents:
         return await series_status.prove_erasure(self._session, twin_id, statuses)
 
     async def _settled[Status: ContentStatus | SeriesStatus](
-        self, ask: Callable[[], Awaitable[list[Status]]], seconds: float | None
+        self, ask: Callable[[], Awaitable[list[Status]]], timeout_seconds: float | None
     ) -> list[Status]:
-        patience = Patience(self._session, seconds)
+        patience = Patience(self._session, timeout_seconds)
         pause = _POLL_SECONDS_MIN
         while True:
             statuses = await ask()
@@ -525,24 +525,24 @@ class Contents:
         """Yields what a member holds, in all twins. For admins and auditors; it is not proven."""
         return held_paths(self._session, member)
 
-    async def _twin(self, twin_id: str, seconds: float | None) -> Twin:
-        twin = await self._reads.complete_twin(twin_id, seconds)
+    async def _twin(self, twin_id: str, timeout_seconds: float | None) -> Twin:
+        twin = await self._reads.complete_twin(twin_id, timeout_seconds)
         self._opener.note(twin)
         return twin
 
-    async def _newest(self, twin_id: str, seconds: float | None) -> Twin:
+    async def _newest(self, twin_id: str, timeout_seconds: float | None) -> Twin:
         """Returns the newest twin. An erasure must not have to wait for other members to sign."""
         return (
-            await certified_twin(self._session, self._reads, twin_id, seconds)
+            await certified_twin(self._session, self._reads, twin_id, timeout_seconds)
             or await own_twin(self._opener.holders, twin_id)
-            or await self._twin(twin_id, seconds)
+            or await self._twin(twin_id, timeout_seconds)
         )
 
     async def _version(
-        self, twin_id: str, path: str, number: int, seconds: float | None
+        self, twin_id: str, path: str, number: int, timeout_seconds: float | None
     ) -> tuple[Reference, frozenset[str]]:
         """Returns a version of a path (0: the newest) and its holders, from the ledger."""
-        twin = await self._twin(twin_id, seconds)
+        twin = await self._twin(twin_id, timeout_seconds)
         label = f"{path} of {twin_id}"
         content = next((content for content in twin.contents if content.path == path), None)
         if content is None:
@@ -551,7 +551,7 @@ class Contents:
             raise LedgerError(Code.CONTENT_ERASED, label)
         holders = frozenset(content.present_holders)
         if self._opener.holders.own not in holders:
-            state = await self._reads.consortium(seconds, allow_uncertified=False)
+            state = await self._reads.consortium(timeout_seconds, allow_uncertified=False)
             if holders.isdisjoint(member.name for member in state.consortium.members):
                 raise LedgerError(Code.CONTENT_LOST, f"every holder of {label} has left")
             raise LedgerError(Code.NOT_A_READER, label)
@@ -567,16 +567,18 @@ class Contents:
         raise LedgerError(Code.CONTENT_NOT_FOUND, f"number {number} of {label}")
 
     def _download(
-        self, reference: Reference, holders: frozenset[str], seconds: float | None
+        self, reference: Reference, holders: frozenset[str], timeout_seconds: float | None
     ) -> "fetching.Download":
-        return fetching.Download(self._session, self._opener.holders, reference, holders, seconds)
+        return fetching.Download(
+            self._session, self._opener.holders, reference, holders, timeout_seconds
+        )
 
 
 async def selected(
     contents: Contents,
     twin_id: str,
     name: str,
-    seconds: float | None,
+    timeout_seconds: float | None,
     authors: int = 1,
     *,
     to_erase: bool = False,
@@ -585,28 +587,28 @@ async def selected(
 
     With `to_erase` it raises if an imported document would keep a copy of that.
     """
-    twin = await contents._newest(twin_id, seconds)  # noqa: SLF001 - its own module
+    twin = await contents._newest(twin_id, timeout_seconds)  # noqa: SLF001 - its own module
     own, limits = contents._opener.holders.own, contents._session.limits  # noqa: SLF001
     selection = changing.Selection(twin, name, own, limits, max(1, authors))
     if to_erase:
         for guard in guards.all_guards():
-            await guard.check_erasure(_change(contents, selection, name, seconds))
+            await guard.check_erasure(_change(contents, selection, name, timeout_seconds))
     return selection
 
 
 def _change(
-    contents: Contents, selection: "changing.Selection", name: str, seconds: float | None
+    contents: Contents, selection: "changing.Selection", name: str, timeout_seconds: float | None
 ) -> "guards.ContentChange":
     parts = contents._writer, contents._reads, contents._opener  # noqa: SLF001 - its own module
-    return guards.ContentChange(selection.twin, name, selection, *parts, seconds)
+    return guards.ContentChange(selection.twin, name, selection, *parts, timeout_seconds)
 
 
-async def sharing(
+async def prepare_share(
     contents: Contents,
     twin_id: str,
     name: str,
     readers: Iterable[str],
-    seconds: float | None,
+    timeout_seconds: float | None,
     *,
     authors: int = 1,
     keep: str | timedelta | None = None,
@@ -616,16 +618,16 @@ async def sharing(
 ) -> list[list[Operation]]:
     """Returns the transactions of `Contents.share`."""
     days = None if keep is None else keep_days(keep)
-    selection = await selected(contents, twin_id, _not_empty(name), seconds, authors)
+    selection = await selected(contents, twin_id, _not_empty(name), timeout_seconds, authors)
     if selection.series.periods:
-        state = await contents._reads.consortium(seconds, allow_uncertified=True)  # noqa: SLF001
+        state = await contents._reads.consortium(timeout_seconds, allow_uncertified=True)  # noqa: SLF001
         selection.series.note_members({member.name for member in state.consortium.members})
     readers = frozenset(readers)
-    transactions = selection.sharing(readers, days, makes_private=make_private)
+    transactions = selection.share_transactions(readers, days, makes_private=make_private)
     if share_exposure.needs_share_check(twin_id):
         terms = guards.Sharing(readers, days, frozenset(share_labels), share_narratives)
         for guard in guards.all_guards():
-            await guard.check_sharing(_change(contents, selection, name, seconds), terms)
+            await guard.check_sharing(_change(contents, selection, name, timeout_seconds), terms)
         first = transactions[0][0]
         if first.HasField("share_content"):
             # More documents may arrive after the check, as while the share waits for approval.
@@ -633,27 +635,27 @@ async def sharing(
     return transactions
 
 
-async def unsharing(
+async def prepare_unshare(
     contents: Contents,
     twin_id: str,
     name: str,
     readers: Iterable[str],
-    seconds: float | None,
+    timeout_seconds: float | None,
     authors: int = 1,
 ) -> list[list[Operation]]:
     """Returns the transactions of `Contents.unshare`."""
-    selection = await selected(contents, twin_id, _not_empty(name), seconds, authors)
+    selection = await selected(contents, twin_id, _not_empty(name), timeout_seconds, authors)
     own = contents._opener.holders.own  # noqa: SLF001 - its own module
     readers = frozenset(readers)
-    transactions = selection.unsharing(readers)
+    transactions = selection.unshare_transactions(readers)
     removed = frozenset(
         reader for operation in transactions[0] for reader in operation.share_content.remove
     )
     if own in holders_of(removed):
-        for status in await contents.status(twin_id, name, timeout_seconds=seconds):
+        for status in await contents.status(twin_id, name, timeout_seconds=timeout_seconds):
             content_status.require_handed_over(status, own, removed)
     for guard in guards.all_guards():
-        await guard.check_unsharing(_change(contents, selection, name, seconds), readers)
+        await guard.check_unsharing(_change(contents, selection, name, timeout_seconds), readers)
     return transactions
 
 

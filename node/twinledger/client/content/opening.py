@@ -91,7 +91,7 @@ class Opener:
                 yield await self.twin(twin, None, is_past=False)
 
     async def records(
-        self, contents: Sequence[Content], seconds: float | None, *, is_past: bool
+        self, contents: Sequence[Content], timeout_seconds: float | None, *, is_past: bool
     ) -> list[OpenedContent]:
         """Opens the version that each record names, asking each node once."""
         wanted = {content.reference: frozenset(content.present_holders) for content in contents}
@@ -101,7 +101,7 @@ class Opener:
             for key, holders in wanted.items()
             if is_past or self.holders.own in holders
         }
-        opened = await self._once(asked, seconds)
+        opened = await self._once(asked, timeout_seconds)
         return [
             opened.get(key) or OpenedContent(key, error=LedgerError(Code.NOT_A_READER, str(key)))
             for key in wanted
@@ -142,16 +142,20 @@ class Opener:
             for update, put in zip(updates, puts, strict=True)
         ]
 
-    async def _once(self, wanted: Wanted, seconds: float | None) -> dict[Reference, OpenedContent]:
+    async def _once(
+        self, wanted: Wanted, timeout_seconds: float | None
+    ) -> dict[Reference, OpenedContent]:
         search = _Search(wanted)
         if wanted:
-            await self._round(search, Patience(self._session, seconds), _FILL_SECONDS)
+            await self._round(search, Patience(self._session, timeout_seconds), _FILL_SECONDS)
         return search.results()
 
-    async def open(self, wanted: Wanted, seconds: float | None) -> dict[Reference, OpenedContent]:
+    async def open(
+        self, wanted: Wanted, timeout_seconds: float | None
+    ) -> dict[Reference, OpenedContent]:
         """Opens versions, and tries again until the timeout while nodes are busy or down."""
         search = _Search(wanted)
-        patience = Patience(self._session, seconds)
+        patience = Patience(self._session, timeout_seconds)
         while search.pending:
             await self._round(search, patience, ATTEMPT_SECONDS)
             if not await patience.pause(
@@ -161,10 +165,10 @@ class Opener:
         return search.results()
 
     async def open_one(
-        self, reference: Reference, holders: frozenset[str], seconds: float | None
+        self, reference: Reference, holders: frozenset[str], timeout_seconds: float | None
     ) -> OpenedContent:
         """Opens one version as `open` does, or raises the reason why it cannot be read."""
-        opened = (await self.open({reference: holders}, seconds))[reference]
+        opened = (await self.open({reference: holders}, timeout_seconds))[reference]
         if opened.error is not None:
             raise opened.error
         return opened
@@ -227,7 +231,7 @@ class Opener:
                 search.failures[reference].append(failure)
 
 
-async def opened_proof(proof: Proof, opener: Opener, seconds: float | None) -> Proof:
+async def opened_proof(proof: Proof, opener: Opener, timeout_seconds: float | None) -> Proof:
     """Returns the proof of a record with the header, and the value, that a holder gives for it.
 
     Raises:
@@ -235,7 +239,7 @@ async def opened_proof(proof: Proof, opener: Opener, seconds: float | None) -> P
     """
     content = proven_content(proof)
     holders = frozenset(content.present_holders)
-    return with_opened(proof, await opener.open_one(content.reference, holders, seconds))
+    return with_opened(proof, await opener.open_one(content.reference, holders, timeout_seconds))
 
 
 def proven_content(proof: Proof) -> Content:

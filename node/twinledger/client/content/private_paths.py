@@ -79,10 +79,10 @@ async def own_twin(holders: Holders, twin_id: str) -> Twin | None:
 
 
 async def certified_twin(
-    session: Session, reads: Reads, twin_id: str, seconds: float | None
+    session: Session, reads: Reads, twin_id: str, timeout_seconds: float | None
 ) -> Twin | None:
     """Returns a twin with every acknowledged write; None if those are not certified yet."""
-    await session.linearize(seconds)
+    await session.linearize(timeout_seconds)
     try:
         return await reads.complete_twin(twin_id, _PROOF_SECONDS)
     except LedgerError as error:
@@ -91,7 +91,7 @@ async def certified_twin(
         # The error may be that of a node that is down, which is why nothing is certified.
         if reads.uncertified_height or error.code in (Code.NOT_CERTIFIED, Code.HEIGHT_NOT_REACHED):
             return None
-    return await reads.complete_twin(twin_id, seconds)  # the nodes may just be slow
+    return await reads.complete_twin(twin_id, timeout_seconds)  # the nodes may just be slow
 
 
 class PrivatePaths:

@@ -94,7 +94,9 @@ class NamedSeries:
         """Takes the consortium's present members."""
         self.departed = {reader for reader in self.readers if named_holders([reader]) - members}
 
-    def sharing(self, readers: set[str], keep_days: int | None, *, adds: bool) -> list[Costed]:
+    def share_operations(
+        self, readers: set[str], keep_days: int | None, *, adds: bool
+    ) -> list[Costed]:
         """Returns the bindings with more readers. With `adds`, the name becomes a private series.
 
         An erased series is bound again only by its own name. With `adds` its erased period takes
@@ -126,7 +128,7 @@ class NamedSeries:
             )
         ]
 
-    def unsharing(self, readers: frozenset[str]) -> list[Costed]:
+    def unshare_operations(self, readers: frozenset[str]) -> list[Costed]:
         """Returns the operations that remove readers."""
         names = [
             name
@@ -136,12 +138,12 @@ class NamedSeries:
         build = partial(operations.unshare_series, readers=readers, former_owner=self.former_owner)
         return [*self._in_parts(build, names)]
 
-    def erasing(self) -> list[Costed]:
+    def erase_operations(self) -> list[Costed]:
         """Returns the operations that erase its periods."""
         build = partial(operations.erase_series, former_owner=self.former_owner)
         return [*self._in_parts(build, self.periods)]
 
-    def unreached(self, readers: frozenset[str] | None = None) -> list[Finding]:
+    def other_owner_warnings(self, readers: frozenset[str] | None = None) -> list[Finding]:
         """Warns of other owners' periods; with `readers`, only of periods with one of them."""
         periods = [
             binding for binding in self._of_others if not readers or readers & _readers(binding)
@@ -156,7 +158,7 @@ class NamedSeries:
     def require_periods(self) -> None:
         """Raises SERIES_ERASED or ACCESS_DENIED if it has series, and reaches nothing of them."""
         if self.records and not self.periods:
-            if left := self.unreached():
+            if left := self.other_owner_warnings():
                 raise LedgerError(Code.ACCESS_DENIED, left[0].rstrip("."))
             raise LedgerError(Code.SERIES_ERASED, f"{self._name or 'all'} of {self._twin.id}")
 

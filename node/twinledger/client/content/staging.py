@@ -309,7 +309,7 @@ class Stager:
         return puts
 
     async def _fitted(
-        self, twin: Twin, sources: Sequence[Source], seconds: float | None
+        self, twin: Twin, sources: Sequence[Source], timeout_seconds: float | None
     ) -> Sequence[Source]:
         """Returns the sources with their values as the twin's model takes them.
 
@@ -318,7 +318,7 @@ class Stager:
         model = None
         fitted = []
         if not any(is_file(source.path) for source in sources):
-            async with best_effort(self._session, seconds):
+            async with best_effort(self._session, timeout_seconds):
                 model = await self._writer.planner.models.get(twin.model)
         if model is None:
             return sources
@@ -378,13 +378,13 @@ class Stager:
                 )
                 raise LedgerError(Code.READERS_DIFFER, detail)
 
-    async def _twin(self, twin_id: str, seconds: float | None) -> Twin | None:
+    async def _twin(self, twin_id: str, timeout_seconds: float | None) -> Twin | None:
         """Returns the newest twin, or None. A device may write what it may not read."""
         with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
             if twin := await own_twin(self._holders, twin_id):
                 return twin
-            await self._session.linearize(seconds)
-            return await self._reads.twin(twin_id, seconds)
+            await self._session.linearize(timeout_seconds)
+            return await self._reads.twin(twin_id, timeout_seconds)
         return None
 
 

@@ -69,7 +69,7 @@ class Forms:
     async def doubts(
         self,
         transactions: Sequence[Sequence[Operation]],
-        seconds: float | None,
+        timeout_seconds: float | None,
         *,
         is_thorough: bool = False,
     ) -> list[set[str]]:
@@ -78,17 +78,17 @@ class Forms:
         doubts = [set[str]() for _ in transactions]
         writes = _writes(transactions)
         read = dict[str, Twin | None]()
-        until = time.monotonic() + self._session.seconds(seconds) / 3
+        until = time.monotonic() + self._session.seconds(timeout_seconds) / 3
         if unknown := {write[4] for write in writes if is_thorough or write[4] not in hints}:
             unknown -= {write[4] for write in writes if write[2] in _NAMES_MODEL}
         if unknown:
-            await self._models.look_up(unknown, seconds, is_thorough=is_thorough)
+            await self._models.look_up(unknown, timeout_seconds, is_thorough=is_thorough)
         for number, operation, kind, message, twin_id in writes:
             if kind in _NAMES_MODEL:
                 self._models.note(twin_id, message.model)
             model, may_read = None, time.monotonic() < until  # the ledger decides about the rest
             if may_read and (model_id := hints.get(twin_id, "")).startswith(CHECKED_PREFIX):
-                model = await self._models.hinted(model_id, seconds)
+                model = await self._models.hinted(model_id, timeout_seconds)
             is_doubted = (model and not fits(operation, model)) or (
                 kind == "record" and self._is_ahead(operation)
             )
@@ -97,7 +97,7 @@ class Forms:
                 is_doubted = bool(far if is_thorough else far - self._elsewhere)
                 if may_read and not is_doubted:
                     is_doubted = await self._is_reshaped(
-                        transactions[number], twin_id, changed, read, seconds, is_thorough
+                        transactions[number], twin_id, changed, read, timeout_seconds, is_thorough
                     )
             if is_doubted:
                 doubts[number].add(twin_id)
@@ -122,7 +122,7 @@ class Forms:
         twin_id: str,
         changed: set[str],
         read: dict[str, Twin | None],
-        seconds: float | None,
+        timeout_seconds: float | None,
         is_thorough: bool,
     ) -> bool:
         """Returns whether a twin stores an object in another form. The read is unverified."""
@@ -132,7 +132,7 @@ class Forms:
             return False
         if len(self._alike) >= _REMEMBERED_MAX:
             self._alike.clear()
-        async with best_effort(self._session, seconds):
+        async with best_effort(self._session, timeout_seconds):
             if twin_id not in read and not _creates(transaction, twin_id):
                 read[twin_id] = None  # also if that fails
                 read[twin_id] = await PlainReads(self._session).twin(twin_id, None)
@@ -153,7 +153,7 @@ class Forms:
         self,
         plan: WritePlan,
         twin_ids: Collection[str],
-        seconds: float | None,
+        timeout_seconds: float | None,
         *,
         refuses: bool = True,
     ) -> WritePlan:
@@ -171,11 +171,11 @@ class Forms:
         except LedgerError:  # nodes refuse it, and another form would hide the mistake
             return plan
         height = self._session.seen.height
-        result, do_fit = await self._formed(plan, twin_ids, seconds)
+        result, do_fit = await self._formed(plan, twin_ids, timeout_seconds)
         if refuses and (not do_fit or any(map(self._is_ahead, plan.meant))):
-            async with best_effort(self._session, seconds):
+            async with best_effort(self._session, timeout_seconds):
                 if await self._session.linearize(None) > height:  # a twin may have been migrated
-                    result, _ = await self._formed(plan, twin_ids, seconds)
+                    result, _ = await self._formed(plan, twin_ids, timeout_seconds)
                 try:
                     await self._sender.simulate(result.operations, None)
                 except Rejected as rejection:
@@ -185,14 +185,14 @@ class Forms:
         return result
 
     async def _formed(
-        self, plan: WritePlan, twin_ids: Collection[str], seconds: float | None
+        self, plan: WritePlan, twin_ids: Collection[str], timeout_seconds: float | None
     ) -> tuple[WritePlan, bool]:
         """Also returns whether all values fit. What cannot be read is left to the ledger."""
         operations = [*plan.meant]
         do_fit = True
         heights = []
         models = []
-        deadline = Deadline(self._session.seconds(seconds))
+        deadline = Deadline(self._session.seconds(timeout_seconds))
         for twin_id in sorted(twin_ids):
             twin = None
             named = []
@@ -230,10 +230,10 @@ class Forms:
         height = min(heights, default=0)
         return replace(plan, operations=(*operations,), height=height, models=(*models,)), do_fit
 
-    async def check_current(self, plan: WritePlan, seconds: float | None) -> None:
+    async def check_current(self, plan: WritePlan, timeout_seconds: float | None) -> None:
         """Raises VERSION_MISMATCH if a plan was kept while one of its `models` was replaced."""
         if plan.models:
-            await self._session.linearize(seconds)
+            await self._session.linearize(timeout_seconds)
         for twin_id, model_id in plan.models:
             if (await self._models.twin(twin_id)).model != model_id:
                 detail = f"the plan's values are for {model_id}, and {twin_id} was migrated since"

@@ -114,7 +114,7 @@ class Planner:
     async def plan(
         self,
         operations: Sequence[Operation],
-        seconds: float | None,
+        timeout_seconds: float | None,
         authors: Sequence[Identity] = (),
         *,
         dry_run: bool = False,
@@ -141,24 +141,26 @@ class Planner:
             plan = replace(plan, operations=meant, meant=meant)
         since = self.lookout.read_ahead(meant) if is_thorough and member else math.inf
         try:
-            findings = await self.of_values(meant, seconds, dry_run=dry_run)
-            if twin_ids := (await self.forms.doubts([meant], seconds, is_thorough=is_thorough))[0]:
+            findings = await self.of_values(meant, timeout_seconds, dry_run=dry_run)
+            if twin_ids := (
+                await self.forms.doubts([meant], timeout_seconds, is_thorough=is_thorough)
+            )[0]:
                 check_operations(meant, self._session.time.now_us)
-                plan = await self.refit(plan, twin_ids, seconds, refuses=refuses_misfits)
+                plan = await self.refit(plan, twin_ids, timeout_seconds, refuses=refuses_misfits)
             if plan.refusal is None and member:
                 findings += await self.lookout.before(
                     plan.operations,
                     member,
-                    seconds,
+                    timeout_seconds,
                     dry_run=dry_run,
                     is_thorough=is_thorough,
                     since=since,
                 )
                 if _has_samples(meant) and (
-                    error := await self.history.refusal([plan.operations], seconds, member)
+                    error := await self.history.refusal([plan.operations], timeout_seconds, member)
                 ):
                     plan = stopped(plan, error)
-                plan = await self.with_blind_rules(plan, seconds)
+                plan = await self.with_blind_rules(plan, timeout_seconds)
         except BaseException:
             self.forget(meant)
             raise
@@ -166,20 +168,20 @@ class Planner:
             self.forms.forget(meant)
         return replace(plan, findings=(*plan.findings, *findings)) if findings else plan
 
-    async def with_blind_rules(self, plan: WritePlan, seconds: float | None) -> WritePlan:
+    async def with_blind_rules(self, plan: WritePlan, timeout_seconds: float | None) -> WritePlan:
         """Stops a plan after which a rule would read a private series, unless that is confirmed."""
         if _BLINDING.isdisjoint([operation.WhichOneof("kind") for operation in plan.operations]):
             return plan
-        findings, error = await blind_rules.examine(self._session, plan.operations, seconds)
+        findings, error = await blind_rules.examine(self._session, plan.operations, timeout_seconds)
         plan = replace(plan, findings=(*plan.findings, *findings))
         return stopped(plan, error) if error else plan
 
-    async def screened(self, plan: WritePlan, seconds: float | None) -> WritePlan:
+    async def screened(self, plan: WritePlan, timeout_seconds: float | None) -> WritePlan:
         """Stops a plan with a plain value for a private path. Sending finds that in any case."""
-        async with best_effort(self._session, seconds):
+        async with best_effort(self._session, timeout_seconds):
             try:
                 if plan.refusal is None:
-                    await self._sender.simulate(plan.operations, seconds)
+                    await self._sender.simulate(plan.operations, timeout_seconds)
             except Rejected as error:
                 if error.code is Code.PROPERTY_IS_PRIVATE:
                     error.receipt = replace(error.receipt, height=0)
@@ -194,26 +196,28 @@ class Planner:
         self._paid_until = max(self._paid_until, earliest) + _THOROUGH_EVERY_SECONDS
         return True
 
-    async def fit(self, operations: Sequence[Operation], seconds: float | None) -> WritePlan:
+    async def fit(
+        self, operations: Sequence[Operation], timeout_seconds: float | None
+    ) -> WritePlan:
         """Returns a plan with the right form, and with no finding unless a value cannot fit."""
         meant = tuple(operations)
         plan = WritePlan(meant, public=current_consent().public, meant=meant)
         (twin_ids,) = await self.forms.doubts(
-            [meant], seconds, is_thorough=len(meant) == 1 and self._may_be_thorough()
+            [meant], timeout_seconds, is_thorough=len(meant) == 1 and self._may_be_thorough()
         )
-        return await self.refit(plan, twin_ids, seconds) if twin_ids else plan
+        return await self.refit(plan, twin_ids, timeout_seconds) if twin_ids else plan
 
     async def refit(
         self,
         plan: WritePlan,
         twin_ids: Collection[str],
-        seconds: float | None,
+        timeout_seconds: float | None,
         *,
         refuses: bool = True,
     ) -> WritePlan:
         """Does as `Forms.plan`. If there is no form, the ledger's rejection will say why."""
         try:
-            return await self.forms.plan(plan, twin_ids, seconds, refuses=refuses)
+            return await self.forms.plan(plan, twin_ids, timeout_seconds, refuses=refuses)
         except LedgerError as error:
             if error.code is not Code.BAD_VALUE:
                 return plan
@@ -225,7 +229,7 @@ class Planner:
     async def of_values(
         self,
         operations: Sequence[Operation],
-        seconds: float | None,
+        timeout_seconds: float | None,
         *,
         dry_run: bool = False,
         is_backlog: bool = False,
@@ -241,7 +245,7 @@ class Planner:
         findings += doubts.doubts(operations, self._session.time.now_us if has_times else 0)
         if has_times:
             late = await self.time_checks.warnings(
-                operations, seconds, dry_run=dry_run, is_backlog=is_backlog
+                operations, timeout_seconds, dry_run=dry_run, is_backlog=is_backlog
             )
             findings += late.values()
         return findings
@@ -256,7 +260,7 @@ class Planner:
     async def consequences(
         self,
         operations: Sequence[Operation],
-        seconds: float | None,
+        timeout_seconds: float | None,
         member: str = "",
         *,
         dry_run: bool = False,
@@ -264,10 +268,14 @@ class Planner:
         """Returns what a member's transaction does to rules, sign-offs and writers."""
         if not (member := member or self._member):
             return []
-        return await self.lookout.before(operations, member, seconds, dry_run=dry_run)
+        return await self.lookout.before(operations, member, timeout_seconds, dry_run=dry_run)
 
     async def of_bodies(
-        self, bodies: Sequence[TransactionBody], seconds: float | None, *, pipelined: bool = False
+        self,
+        bodies: Sequence[TransactionBody],
+        timeout_seconds: float | None,
+        *,
+        pipelined: bool = False,
     ) -> list[Finding]:
         """Returns the findings of transactions that are built already. They share their reads."""
         findings = []
@@ -279,16 +287,16 @@ class Planner:
             findings += await self.lookout.before(
                 operations,
                 member,
-                seconds,
+                timeout_seconds,
                 pipelined=pipelined,
                 refuses=False,
                 is_thorough=is_thorough,
             )
         if self._session.allows_private_series:
-            async with best_effort(self._session, seconds):
-                plan = await self.with_blind_rules(WritePlan((*every,)), seconds)
+            async with best_effort(self._session, timeout_seconds):
+                plan = await self.with_blind_rules(WritePlan((*every,)), timeout_seconds)
                 findings += [Finding(finding.code, finding) for finding in plan.findings]
-        return findings + await self.of_values(every, seconds)
+        return findings + await self.of_values(every, timeout_seconds)
 
     async def check_signed(self, body: TransactionBody) -> None:
         """Refuses a signed transaction that would store the short name of a model as a label."""

@@ -83,7 +83,7 @@ class TimeChecks:
     async def warnings(
         self,
         operations: Sequence[Operation],
-        seconds: float | None,
+        timeout_seconds: float | None,
         *,
         dry_run: bool = False,
         is_backlog: bool = False,
@@ -97,13 +97,13 @@ class TimeChecks:
         created = {operation.create_twin.twin_id for operation in operations}
         guarded = guarded_parts(operations)
         return await self.of_times(
-            times, seconds, created, guarded, dry_run=dry_run, is_backlog=is_backlog
+            times, timeout_seconds, created, guarded, dry_run=dry_run, is_backlog=is_backlog
         )
 
     async def of_times(
         self,
         times: Mapping[TwinKey, list[int]],
-        seconds: float | None,
+        timeout_seconds: float | None,
         created: Collection[str] = (),
         guarded: Collection[TwinKey] = (),
         *,
@@ -137,7 +137,7 @@ class TimeChecks:
             else:
                 known.recent_us = times_us[-1:]
         if unsure:
-            await self._compare_all(unsure, texts, seconds)
+            await self._compare_all(unsure, texts, timeout_seconds)
         return {part: text for part, text in texts.items() if text}
 
     def forget(self, operations: Iterable[Operation]) -> None:
@@ -165,14 +165,14 @@ class TimeChecks:
         self,
         unsure: Mapping[str, Mapping[TwinKey, list[int]]],
         texts: dict[TwinKey, Finding | None],
-        seconds: float | None,
+        timeout_seconds: float | None,
     ) -> None:
         """Adds to `texts` what the ledger shows, as far as it answers in time."""
         waiting = deque(unsure)
         self._read_count += len(unsure)
 
         async def read() -> None:
-            async with best_effort(self._session, seconds):
+            async with best_effort(self._session, timeout_seconds):
                 while waiting:
                     twin_id = waiting.popleft()
                     with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED, Code.BAD_TWIN_ID):

@@ -102,11 +102,11 @@ class TwinModels:
         """Returns a model that `hinted` has read."""
         return self._resolved.get((model_id, self._plain))
 
-    async def hinted(self, model_id: str, seconds: float | None) -> ResolvedModel | None:
+    async def hinted(self, model_id: str, timeout_seconds: float | None) -> ResolvedModel | None:
         """Returns a model as `get` does, but unverified; None also if it cannot be read."""
         if model := self.remembered(model_id):
             return model
-        async with best_effort(self._session, seconds):
+        async with best_effort(self._session, timeout_seconds):
             return await self._model(model_id, self._plain)
         return None
 
@@ -128,7 +128,7 @@ class TwinModels:
         return self._resolved.get(key)
 
     async def look_up(
-        self, twin_ids: Collection[str], seconds: float | None, *, is_thorough: bool
+        self, twin_ids: Collection[str], timeout_seconds: float | None, *, is_thorough: bool
     ) -> None:
         """Reads the hints of twins, in one question with those of concurrent calls."""
         if self._next is None:
@@ -136,7 +136,7 @@ class TwinModels:
             self._session.keep_until_closed(self._next[1])
         wanted, asking = self._next
         wanted.update(twin_ids)
-        async with best_effort(self._session, seconds):
+        async with best_effort(self._session, timeout_seconds):
             await asyncio.wait([asking])
 
     async def _look_up(self, is_thorough: bool) -> None:

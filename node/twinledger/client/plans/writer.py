@@ -59,90 +59,96 @@ class Writer:
     refuses_misfits: bool = False
 
     def commit(
-        self, operation: Operation, seconds: float | None, authors: Sequence[Identity] = ()
+        self, operation: Operation, timeout_seconds: float | None, authors: Sequence[Identity] = ()
     ) -> Awaitable[TransactionReceipt]:
         """Does what `commit_all` does, for a single operation."""
-        return self.commit_all([operation], seconds, authors)
+        return self.commit_all([operation], timeout_seconds, authors)
 
     async def commit_all(
         self,
         operations: Sequence[Operation],
-        seconds: float | None,
+        timeout_seconds: float | None,
         authors: Sequence[Identity] = (),
         wait: Wait = Wait.COMMITTED,
     ) -> TransactionReceipt:
         """Plans and submits operations that succeed or fail together."""
         began = time.monotonic()
-        seconds = self.session.seconds(seconds)
+        timeout_seconds = self.session.seconds(timeout_seconds)
         ticket = Ticket(self.planner.queues, operations)
         try:
-            plan = await self.planner.plan(operations, seconds, authors)
+            plan = await self.planner.plan(operations, timeout_seconds, authors)
             if ticket.earlier:
-                async with best_effort(self.session, seconds):
+                async with best_effort(self.session, timeout_seconds):
                     await ticket.wait(then_leaves=not plan.height)
             if not plan.height:  # otherwise it may yet be read and signed again
                 ticket.leave()
-            seconds -= min(time.monotonic() - began, seconds / 3)
-            return await self.submit(plan, seconds, wait)
+            timeout_seconds -= min(time.monotonic() - began, timeout_seconds / 3)
+            return await self.submit(plan, timeout_seconds, wait)
         finally:
             ticket.leave()
 
     async def apply(
         self,
         operations: Sequence[Operation],
-        seconds: float | None,
+        timeout_seconds: float | None,
         authors: Sequence[Identity],
         dry_run: bool,
     ) -> TransactionReceipt | Simulation:
         """Commits operations or, in a dry run, simulates them."""
         if dry_run:
-            return await self.simulate(operations, seconds, self.co_authors(authors))
-        return await self.commit_all(operations, seconds, authors)
+            return await self.simulate(operations, timeout_seconds, self.co_authors(authors))
+        return await self.commit_all(operations, timeout_seconds, authors)
 
     def co_authors(self, authors: Sequence[Identity]) -> list[str]:
         """Returns the names of the authors besides this client's own identity."""
         return [author.name for author in authors if author.name != self.sender.signer().identity]
 
     async def submit(
-        self, plan: WritePlan, seconds: float | None, wait: Wait = Wait.COMMITTED
+        self, plan: WritePlan, timeout_seconds: float | None, wait: Wait = Wait.COMMITTED
     ) -> TransactionReceipt:
         """Warns of a plan's findings, and signs and sends it. Raises like `Sender.submit`."""
 
         async def attempt(operations: Sequence[Operation]) -> TransactionStatus:
-            return await self.relay(await self.sender.sign(operations, plan.authors), wait, seconds)
+            return await self.relay(
+                await self.sender.sign(operations, plan.authors), wait, timeout_seconds
+            )
 
-        return await self.warn_after(receipt_of(await self.send(plan, attempt, seconds)))
+        return await self.warn_after(receipt_of(await self.send(plan, attempt, timeout_seconds)))
 
     def relay(
-        self, transaction: SignedTransaction, wait: Wait, seconds: float | None
+        self, transaction: SignedTransaction, wait: Wait, timeout_seconds: float | None
     ) -> Awaitable[TransactionStatus]:
         """Sends a signed transaction without a look at it. A certified receipt is proven."""
         prove = self.reads.prove_receipt if wait is Wait.CERTIFIED else None
-        return self.sender.submit(transaction, wait, seconds, prove_receipt=prove)
+        return self.sender.submit(transaction, wait, timeout_seconds, prove_receipt=prove)
 
     async def simulate(
         self,
         what: WritePlan | Sequence[Operation],
-        seconds: float | None,
+        timeout_seconds: float | None,
         co_authors: Sequence[str] = (),
     ) -> Simulation:
         """Warns of a plan's findings, and asks a node what it would do, even if one stops it."""
         if not isinstance(plan := what, WritePlan):
             with consenting(allow_commands=True):  # the simulation shows the commands themselves
-                plan = await self.planner.plan(plan, seconds, dry_run=True, refuses_misfits=False)
+                plan = await self.planner.plan(
+                    plan, timeout_seconds, dry_run=True, refuses_misfits=False
+                )
         if plan.refusal and not isinstance(plan.refusal, Rejected):
             plan = replace(plan, refusal=None)
-        attempt = partial(self.sender.simulate, timeout_seconds=seconds, co_authors=co_authors)
-        simulation = await self.send(plan, attempt, seconds, dry_run=True)
+        attempt = partial(
+            self.sender.simulate, timeout_seconds=timeout_seconds, co_authors=co_authors
+        )
+        simulation = await self.send(plan, attempt, timeout_seconds, dry_run=True)
         await self.planner.lookout.after(simulation.receipt, simulated=True)
         return simulation
 
     async def simulate_as_is(
-        self, operations: Sequence[Operation], seconds: float | None
+        self, operations: Sequence[Operation], timeout_seconds: float | None
     ) -> Simulation:
         """Simulates operations whose values were checked, and warns only of their consequences."""
-        findings = await self.planner.consequences(operations, seconds, dry_run=True)
-        return await self.simulate(WritePlan(tuple(operations), tuple(findings)), seconds)
+        findings = await self.planner.consequences(operations, timeout_seconds, dry_run=True)
+        return await self.simulate(WritePlan(tuple(operations), tuple(findings)), timeout_seconds)
 
     async def warn_after(self, receipt: TransactionReceipt) -> TransactionReceipt:
         """Warns of the rules that failed or are not finished, and returns the receipt."""
@@ -155,7 +161,7 @@ class Writer:
         self,
         plan: WritePlan,
         attempt: Attempt[Result],
-        seconds: float | None,
+        timeout_seconds: float | None,
         *,
         dry_run: bool = False,
         rejection: Rejected | None = None,
@@ -176,7 +182,7 @@ class Writer:
                     return await attempt(plan.operations)
                 except Rejected as error:
                     rejection = error
-            return await self._send_in_turn(plan, attempt, seconds, rejection, dry_run)
+            return await self._send_in_turn(plan, attempt, timeout_seconds, rejection, dry_run)
         except BaseException:
             self.planner.forget(plan.meant)
             raise
@@ -185,7 +191,7 @@ class Writer:
         self,
         plan: WritePlan,
         attempt: Attempt[Result],
-        seconds: float | None,
+        timeout_seconds: float | None,
         rejection: Rejected | None,
         dry_run: bool,
     ) -> Result:
@@ -195,12 +201,12 @@ class Writer:
         async def renew(plan: WritePlan, rejection: Rejected | None) -> WritePlan:
             nonlocal has_turn
             if rejection:
-                plan = await self._amended(plan, twin_ids, rejection, seconds, dry_run)
+                plan = await self._amended(plan, twin_ids, rejection, timeout_seconds, dry_run)
             if plan.height and not has_turn:
                 has_turn = True
-                await stack.enter_async_context(self._turn(min(twin_ids), seconds))
+                await stack.enter_async_context(self._turn(min(twin_ids), timeout_seconds))
                 if self.session.seen.height > plan.height:
-                    plan = await self.planner.refit(plan, twin_ids, seconds, refuses=False)
+                    plan = await self.planner.refit(plan, twin_ids, timeout_seconds, refuses=False)
                     plan.check()
             return plan
 
@@ -215,7 +221,7 @@ class Writer:
         plan: WritePlan,
         twin_ids: set[str],
         rejection: Rejected,
-        seconds: float | None,
+        timeout_seconds: float | None,
         dry_run: bool,
     ) -> WritePlan:
         """Returns a rejected plan in another form, or raises the rejection if none may help."""
@@ -225,7 +231,9 @@ class Writer:
             failed and (is_overtaken or rejection.code in _OF_A_FORM)
         ):
             raise rejection
-        form = partial(self.planner.forms.plan, plan, seconds=seconds, refuses=False)
+        form = partial(
+            self.planner.forms.plan, plan, timeout_seconds=timeout_seconds, refuses=False
+        )
         try:
             amended = await form([changed_twin(failed[0])])
             if len(twin_ids) > 1 and amended.operations != plan.operations:
@@ -234,19 +242,21 @@ class Writer:
             rejection.detail += f". No other form can be written: {reason.message}"
             raise rejection from None
         if amended.operations == plan.operations or not (
-            dry_run or await self.is_sure(rejection.receipt, seconds)
+            dry_run or await self.is_sure(rejection.receipt, timeout_seconds)
         ):
             raise rejection
         return amended
 
-    def _turn(self, twin_id: str, seconds: float | None) -> AbstractAsyncContextManager[None]:
+    def _turn(
+        self, twin_id: str, timeout_seconds: float | None
+    ) -> AbstractAsyncContextManager[None]:
         lock = self.planner.forms.turns.setdefault(twin_id, asyncio.Lock())
         late = f"the change of {twin_id} was not sent in time. {_BUSY}"
         return in_turn(
-            lock, self.session.seconds(seconds), LedgerError(Code.VERSION_MISMATCH, late)
+            lock, self.session.seconds(timeout_seconds), LedgerError(Code.VERSION_MISMATCH, late)
         )
 
-    async def is_sure(self, receipt: TransactionReceipt, seconds: float | None) -> bool:
+    async def is_sure(self, receipt: TransactionReceipt, timeout_seconds: float | None) -> bool:
         """Returns whether a rejected transaction has really had no effect, and never will."""
         request = GetTransactionRequest(transaction_id=receipt.transaction_id)
 
@@ -256,7 +266,7 @@ class Writer:
             response = await node.ledger.GetTransaction(request, timeout=seconds)
             return TransactionStatus.from_message(response.status)
 
-        async with best_effort(self.session, seconds):
+        async with best_effort(self.session, timeout_seconds):
             claimed = TransactionStatus(receipt.transaction_id, Stage.REJECTED, receipt)
             status = await self.session.read(attempt)
             status = status or await self.reads.prove_receipt(claimed, None)

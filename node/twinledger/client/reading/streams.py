@@ -72,7 +72,7 @@ async def watch(
         updates, cursor = await check(response, previous)
         return updates_of_block(updates, previous)
 
-    async for updates in resuming(session, open_stream, checked):
+    async for updates in read_with_failover(session, open_stream, checked):
         for update in updates:
             yield update
 
@@ -94,7 +94,7 @@ async def blocks(
         height += 1
         return response.block
 
-    async for block in resuming(session, open_stream, checked):
+    async for block in read_with_failover(session, open_stream, checked):
         yield block
         if to_height is not None and height > to_height:
             return
@@ -155,7 +155,7 @@ def before_its_transaction(update: TwinUpdate) -> TwinUpdate:
     return replace(update, cursor=before)
 
 
-async def resuming[Message, Checked](
+async def read_with_failover[Message, Checked](
     session: Session,
     open_stream: Callable[[RemoteNode], "Stream[Message]"],
     check: Callable[[Message], Awaitable[Checked]],

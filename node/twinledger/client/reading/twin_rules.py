@@ -70,7 +70,7 @@ async def for_writer(session: Session, twin_id: str) -> WriterRules:
     return WriterRules()
 
 
-async def following(
+async def rules_following_sale(
     session: Session, twin_id: str, new_owner: str, timeout_seconds: float | None
 ) -> list[TwinRule]:
     """Returns the rules that would follow a twin to a new owner; none if the twin is hidden.

@@ -168,7 +168,9 @@ class VerifiedReads:
         twin = await self.twin(twin_id, timeout_seconds)
         return await self._from_several(twin_id, None, timeout_seconds) if twin.partial else twin
 
-    async def _from_several(self, twin_id: str, at: int | None, seconds: float | None) -> Twin:
+    async def _from_several(
+        self, twin_id: str, at: int | None, timeout_seconds: float | None
+    ) -> Twin:
         """Returns the whole twin if a node proves it, or else the parts that any node proves.
 
         The proof of a part of a twin does not show what else is readable. So the parts are
@@ -177,7 +179,7 @@ class VerifiedReads:
         *others, last = await self._light.ask_several(
             proofs.readable_twin(twin_id, at=at),
             lambda claim: isinstance(claim, TwinClaim),
-            seconds,
+            timeout_seconds,
             at_head=at is None,
         )
         claim = last.claim

@@ -68,7 +68,7 @@ async def blocks(
 
     if to_height is not None and from_height > to_height:
         return
-    async for proven in streams.resuming(light.session, open_stream, checked):
+    async for proven in streams.read_with_failover(light.session, open_stream, checked):
         for block in proven:
             yield Block.from_message(block, proven=True)
         if to_height is not None and due > to_height:

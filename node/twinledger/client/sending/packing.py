@@ -60,7 +60,7 @@ class Room(NamedTuple):
         return max(cost.size / self.size, cost.work / self.work)
 
     def fits(self, cost: Cost, operations: int) -> bool:
-        """Returns whether `pack` would put `operations` of this total cost into one transaction."""
+        """Returns whether `pack` would fit this many operations and this cost in a transaction."""
         is_small = cost.size <= min(self.size, PACKED_BYTES_MAX)
         return is_small and cost.work <= self.work and operations <= self.operations
 

@@ -22,7 +22,7 @@ _NAME_LENGTH_MAX: Final = 200
 async def path_refusals(
     session: Session,
     paths: Collection[TwinPath],
-    seconds: float | None,
+    timeout_seconds: float | None,
     new_models: Mapping[str, str] | None = None,
 ) -> dict[TwinPath, LedgerError]:
     """Returns why nodes would refuse a value, for each of `paths` that is not public.
@@ -38,7 +38,7 @@ async def path_refusals(
             request.twins.add(twin_id=twin_id, paths=[path for _, path in own], new_model=model)
         ask = partial(_ask, request, len(page))
         substance = pb.CheckPathsResponse.SerializeToString
-        answers = await trusted_answers(session, ask, substance, seconds)
+        answers = await trusted_answers(session, ask, substance, timeout_seconds)
         for path, status in zip(page, answers[0].statuses, strict=True):
             if status != pb.PATH_STATUS_PUBLIC:
                 refusals[path] = _refusal(path, status)
@@ -46,14 +46,14 @@ async def path_refusals(
 
 
 async def private_names(
-    session: Session, paths: Collection[TwinPath], seconds: float | None
+    session: Session, paths: Collection[TwinPath], timeout_seconds: float | None
 ) -> dict[TwinPath, LedgerError]:
     """Returns the refusals that the names of `paths` cause, for a check ahead of a long write.
 
     It returns none if the nodes do not know the question, as those of release 1.2.0.
     """
     try:
-        refusals = await path_refusals(session, paths, seconds)
+        refusals = await path_refusals(session, paths, timeout_seconds)
     except LedgerError as error:
         if error.code is not Code.BAD_REQUEST:
             raise

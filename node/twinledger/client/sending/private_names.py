@@ -42,7 +42,7 @@ async def find_private_names(
     session: Session,
     names: Iterable[str],
     planned: Collection[tuple[str, str]],
-    seconds: float | None,
+    timeout_seconds: float | None,
 ) -> PrivateNames:
     """Returns which names are private for the own member, on any twin.
 
@@ -54,7 +54,7 @@ async def find_private_names(
     has_private_data = bool(planned)
     for page in batched(distinct_names, _NAMES_AT_ONCE, strict=False):
         ask = partial(_ask, pb.FindPrivateNamesRequest(names=page))
-        answer, *_ = await trusted_answers(session, ask, _substance, seconds)
+        answer, *_ = await trusted_answers(session, ask, _substance, timeout_seconds)
         has_private_data |= answer.has_private_data
         for match in answer.names:
             twins.setdefault(match.name, printable(match.twin_id, _ID_LENGTH_MAX))

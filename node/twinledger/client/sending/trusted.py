@@ -36,7 +36,7 @@ async def trusted_answers[Answer](
     session: Session,
     call: Callable[[RemoteNode, float], Awaitable[Answer]],
     substance: Callable[[Answer], bytes],
-    seconds: float | None,
+    timeout_seconds: float | None,
     members: int | None = None,
 ) -> list[Answer]:
     """Returns a trusted node's answer, or those of enough `members` with the same substance.
@@ -45,7 +45,7 @@ async def trusted_answers[Answer](
         NotTrusted: this client can ask neither a trusted node nor enough members.
         LedgerError: a trusted node's refusal; CONNECTION_LOST if too few agree in time.
     """
-    deadline = Deadline(session.seconds(seconds))
+    deadline = Deadline(session.seconds(timeout_seconds))
     pauses = Pauses(session.nodes)
     enough = members or _enough_members(session)
     _require_askable(session, enough)
@@ -93,12 +93,12 @@ async def has_private_series(session: Session) -> bool:
     return session.allows_private_series
 
 
-async def require_private_series(session: Session, seconds: float | None) -> None:
+async def require_private_series(session: Session, timeout_seconds: float | None) -> None:
     """Raises PRIVACY_NEEDS_TLS or PROTOCOL_TOO_OLD unless a series can be private by now."""
     session.check_private_write()
     if not session.allows_private_series:
-        await session.linearize(seconds)
-        await session.read(partial(_note_protocol, session), seconds)
+        await session.linearize(timeout_seconds)
+        await session.read(partial(_note_protocol, session), timeout_seconds)
     if not session.allows_private_series:
         raise Feature.PRIVATE_SERIES.missing()
 

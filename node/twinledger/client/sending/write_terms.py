@@ -171,13 +171,13 @@ class KnownTerms:
     def __init__(
         self,
         session: Session,
-        seconds: float | None,
+        timeout_seconds: float | None,
         co_authors: Sequence[str] = (),
         *,
         binds: bool = False,
         corrects: bool = False,
     ) -> None:
-        self._session, self._seconds = session, seconds
+        self._session, self._seconds = session, timeout_seconds
         self._question = pb.GetWriteTermsRequest(
             binds=binds, corrects=corrects, co_authors=co_authors
         )
@@ -301,10 +301,10 @@ def _substance(answer: pb.GetWriteTermsResponse) -> bytes:
 
 
 async def private_among(
-    session: Session, series: Collection[tuple[str, str]], seconds: float | None
+    session: Session, series: Collection[tuple[str, str]], timeout_seconds: float | None
 ) -> set[tuple[str, str]]:
     """Returns the pairs of twin and series, among `series`, that take no public samples."""
-    known = KnownTerms(session, seconds)
+    known = KnownTerms(session, timeout_seconds)
     await known.refresh(by_twin(series))
     return {
         (twin_id, name) for twin_id, name in series if known.twins[twin_id].series[name].is_private

@@ -58,12 +58,14 @@ class ModelChecks:
         self._height = 0
         """The newest block that the connection had seen at the end of a typed write."""
 
-    async def require(self, twin_id: str, model: str, kinds: Kinds, seconds: float | None) -> None:
+    async def require(
+        self, twin_id: str, model: str, kinds: Kinds, timeout_seconds: float | None
+    ) -> None:
         """Raises WRONG_CLASS unless a twin's model is that of each class, or extends it."""
-        if misfit := await self._misfit(twin_id, model, kinds, seconds):
+        if misfit := await self._misfit(twin_id, model, kinds, timeout_seconds):
             raise LedgerError(Code.WRONG_CLASS, misfit)
 
-    async def before_write(self, twin_id: str, kinds: Kinds, seconds: float | None) -> None:
+    async def before_write(self, twin_id: str, kinds: Kinds, timeout_seconds: float | None) -> None:
         """As `require`, for the model that the twin has now. One that is unreadable passes."""
         known = self._twins.get(twin_id)
         if known is not None and time.monotonic() < known.until:
@@ -71,10 +73,10 @@ class ModelChecks:
                 return
             # After a write of another kind, which may be a migration, a stream begins anew.
             is_stream = self._session.seen.height <= self._height
-            if is_stream and not await self._misfit(twin_id, known.model, kinds, seconds):
+            if is_stream and not await self._misfit(twin_id, known.model, kinds, timeout_seconds):
                 return
-        if (model := await self._read(twin_id, seconds)) is not None:
-            await self.require(twin_id, model, kinds, seconds)
+        if (model := await self._read(twin_id, timeout_seconds)) is not None:
+            await self.require(twin_id, model, kinds, timeout_seconds)
         elif known is not None and known.model is None:
             self._note(twin_id, None)
         else:
@@ -85,7 +87,7 @@ class ModelChecks:
         twin_id: str,
         kinds: Kinds,
         receipts: Sequence[TransactionReceipt],
-        seconds: float | None,
+        timeout_seconds: float | None,
     ) -> None:
         """Warns if the twin has migrated meanwhile, and once if it cannot be read. Never raises."""
         self._height, known = self._session.seen.height, self._twins.get(twin_id)
@@ -104,10 +106,10 @@ class ModelChecks:
             f"{twin_id} was written, but its model could not be read, so nothing checks that the"
             " class is the right one. For that, this identity must be able to read a part of it."
         )
-        async with best_effort(self._session, seconds):
-            if (model := await self._read(twin_id, seconds)) is None:
+        async with best_effort(self._session, timeout_seconds):
+            if (model := await self._read(twin_id, timeout_seconds)) is None:
                 self._note(twin_id, None)
-            elif misfit := await self._misfit(twin_id, model, kinds, seconds):
+            elif misfit := await self._misfit(twin_id, model, kinds, timeout_seconds):
                 text = (
                     f"A write has met a migration: {misfit}. It took effect, so check its values."
                 )
@@ -115,10 +117,10 @@ class ModelChecks:
                 return
         warn([Finding("CLASS_UNCHECKED", text, twin=twin_id)], may_raise=False)
 
-    async def _read(self, twin_id: str, seconds: float | None) -> str | None:
+    async def _read(self, twin_id: str, timeout_seconds: float | None) -> str | None:
         """Returns a twin's model; None if the twin is absent, or hidden from this identity."""
         with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
-            twin = await PlainReads(self._session).twin(twin_id, seconds)
+            twin = await PlainReads(self._session).twin(twin_id, timeout_seconds)
             self._note(twin_id, twin.model, twin.version)
             return twin.model
         return None
@@ -127,20 +129,24 @@ class ModelChecks:
         seconds = _UNREADABLE_SECONDS if model is None else STREAM_SECONDS
         self._twins[twin_id] = _Known(model, version, time.monotonic() + seconds)
 
-    async def _misfit(self, twin_id: str, model: str, kinds: Kinds, seconds: float | None) -> str:
+    async def _misfit(
+        self, twin_id: str, model: str, kinds: Kinds, timeout_seconds: float | None
+    ) -> str:
         """Returns why one of the classes is not for a model; empty if all are."""
         for kind in kinds:
-            if model != kind.MODEL and kind.MODEL not in await self._lineage(model, seconds):
+            if model != kind.MODEL and kind.MODEL not in await self._lineage(
+                model, timeout_seconds
+            ):
                 actual = f"the model {printable(model, 200)}" if model else "no model"
                 return f"{twin_id} has {actual}, and {kind.__name__} is for {kind.MODEL}"
         return ""
 
-    async def _lineage(self, model: str, seconds: float | None) -> set[str]:
+    async def _lineage(self, model: str, timeout_seconds: float | None) -> set[str]:
         """Returns the ids of all models that a model is or extends. They never change."""
         if not model.startswith(CHECKED_PREFIX):
             return set()
         if model not in self._lineages:
-            records = await self._models.resolve(model, timeout_seconds=seconds)
+            records = await self._models.resolve(model, timeout_seconds=timeout_seconds)
             lineage = {model}
             for model_id, record in reversed(records.items()):  # each comes before its parents
                 if model_id in lineage:

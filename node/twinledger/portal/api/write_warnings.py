@@ -13,7 +13,7 @@ from typing import Final
 from twinledger.client import Operation
 from twinledger.client.internal.writing import (
     SERIES,
-    Standing,
+    TwinFacts,
     ended_and_started,
     replaced_times,
     stated_times,
@@ -63,9 +63,9 @@ def _moved_twins(operations: Sequence[Operation]) -> list[str]:
 
 def _changed_rules(view: View, twin_id: str, operations: Sequence[Operation]) -> Iterator[Finding]:
     twin = view.twin(twin_id)
-    before = after = Standing(twin_id, twin.owner, twin.model)
+    before = after = TwinFacts(twin_id, twin.owner, twin.model)
     for move in (moves := moves_of(twin_id, operations)):
-        after = Standing(twin_id, move.owner or after.owner, move.model or after.model)
+        after = TwinFacts(twin_id, move.owner or after.owner, move.model or after.model)
     definition_of = rules.definitions(view)
     old, new = (
         {

@@ -241,7 +241,8 @@ class PrivatePlan:
         comparison.warnings += notes_of(binds, self._known)[:_LISTED_MAX]
         complete = map(self._staging.series.__getitem__, self._staging.private - self._with_new)
         unheeded = (
-            self._chooser.unheeded(self._terms(series), series.twin_id) for series in complete
+            self._chooser.unused_reader_warnings(self._terms(series), series.twin_id)
+            for series in complete
         )
         comparison.warnings += sorted(finding for findings in unheeded for finding in findings)[
             :_LISTED_MAX

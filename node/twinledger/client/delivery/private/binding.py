@@ -82,9 +82,11 @@ class Binder:
         failures: Why a series was not bound.
     """
 
-    def __init__(self, writer: Writer, seconds: float | None, *, is_strict: bool = False) -> None:
+    def __init__(
+        self, writer: Writer, timeout_seconds: float | None, *, is_strict: bool = False
+    ) -> None:
         self._writer = writer
-        self._seconds = seconds
+        self._seconds = timeout_seconds
         self._is_strict = is_strict
         self._transactions = deque[list[Operation]]()
         self._is_searching = False

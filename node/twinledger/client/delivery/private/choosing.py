@@ -69,7 +69,7 @@ class Chooser(NamedTuple):
             return None
         return _differs_in_period(binding)
 
-    def unheeded(self, terms: SeriesTerms, twin_id: str) -> list[Finding]:
+    def unused_reader_warnings(self, terms: SeriesTerms, twin_id: str) -> list[Finding]:
         """Returns a warning if readers are named for samples that are all there, in public."""
         if terms.bindings or not terms.has_public:
             return []

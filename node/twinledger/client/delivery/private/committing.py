@@ -37,7 +37,11 @@ _LIFETIME_US_MIN: Final = 2 * SECOND_US
 
 
 async def commit_parcels(
-    writer: Writer, parcels: Sequence[Parcel], send: Send, copies: int, seconds: float | None
+    writer: Writer,
+    parcels: Sequence[Parcel],
+    send: Send,
+    copies: int,
+    timeout_seconds: float | None,
 ) -> bool:
     """Returns True once they are in a block; False if they need newer terms and had no effect."""
     clock = writer.session.time
@@ -57,7 +61,7 @@ async def commit_parcels(
             message, raw = await asyncio.to_thread(_packed, parcel)
             readers = parcel.binding.readers
             await transport.stage(
-                message, raw, readers, staged_us, copies=copies, timeout_seconds=seconds
+                message, raw, readers, staged_us, copies=copies, timeout_seconds=timeout_seconds
             )
             operations.append(Operation(commit_segment=message))
         if (left_us := until_us - clock.now_us) < _LIFETIME_US_MIN + _MARGIN_US:
@@ -77,22 +81,25 @@ async def commit_parcels(
 
 
 async def submit_surely(
-    writer: Writer, seconds: float | None, transaction: SignedTransaction
+    writer: Writer, timeout_seconds: float | None, transaction: SignedTransaction
 ) -> TransactionReceipt:
     """Submits a segment's transaction. A node that invents a rejection cannot have it repeated."""
     try:
-        return receipt_of(await writer.sender.submit(transaction, timeout_seconds=seconds))
+        return receipt_of(await writer.sender.submit(transaction, timeout_seconds=timeout_seconds))
     except Rejected as rejection:
-        await require_sure(writer, transaction, rejection, seconds)
+        await require_sure(writer, transaction, rejection, timeout_seconds)
         raise
 
 
 async def require_sure(
-    writer: Writer, transaction: SignedTransaction, rejection: Rejected, seconds: float | None
+    writer: Writer,
+    transaction: SignedTransaction,
+    rejection: Rejected,
+    timeout_seconds: float | None,
 ) -> None:
     """Raises OutcomeUnknown for a COLLECTION_CHANGED that is only the word of other members."""
     if rejection.code is Code.COLLECTION_CHANGED and not await writer.is_sure(
-        rejection.receipt, seconds
+        rejection.receipt, timeout_seconds
     ):
         transaction.deliveries.leave_open()
         raise OutcomeUnknown(transaction, "its rejection is not proven")

@@ -42,7 +42,7 @@ async def send_corrections(
     changes: Iterable[tuple[int, SampleChange]],
     reason: str,
     authors: Sequence[Identity] = (),
-    seconds: float | None = None,
+    timeout_seconds: float | None = None,
     *,
     dry_run: bool = False,
 ) -> list[TransactionReceipt]:
@@ -51,13 +51,15 @@ async def send_corrections(
     own = writer.session.identity
     others = writer.co_authors(authors)
     signers = [*filter(None, [own]), *(author for author in authors if author.name in others)]
-    known = KnownTerms(writer.session, seconds, [*others, *writer.sender.co_authors], corrects=True)
+    known = KnownTerms(
+        writer.session, timeout_seconds, [*others, *writer.sender.co_authors], corrects=True
+    )
     left = sorted(changes, key=_day_binding_and_hour)
     receipts: list[TransactionReceipt] = []
 
     async def send(plan: WritePlan, lifetimes: Iterator[float]) -> None:
         transaction = await writer.sender.sign(plan.operations, signers, next(lifetimes))
-        receipts.append(await submit_surely(writer, seconds, transaction))
+        receipts.append(await submit_surely(writer, timeout_seconds, transaction))
 
     for _ in range(ATTEMPTS_MAX):
         await known.refresh({twin_id: [series]})
@@ -69,7 +71,7 @@ async def send_corrections(
             fitted = await _fitted(writer, target, series, change)
             notes.append((target, correction_note(fitted, reason)))
         for parcel in () if dry_run else _parcels(known, twin_id, series, notes):
-            if not await commit_parcels(writer, [parcel], send, 0, seconds):
+            if not await commit_parcels(writer, [parcel], send, 0, timeout_seconds):
                 break
             del left[: sum(len(leaf.notes) for leaf in parcel.leaves)]
         else:

@@ -58,7 +58,7 @@ class PrivateCourier:
         self,
         writer: Writer,
         privacy: Privacy,
-        seconds: float | None,
+        timeout_seconds: float | None,
         *,
         seen_height: int | None = 0,
         is_strict: bool = False,
@@ -66,19 +66,19 @@ class PrivateCourier:
         """Takes `Chooser.seen_height`, or None for the present. If strict, a refusal is raised."""
         self._writer = writer
         self._privacy = privacy
-        self._seconds = seconds
+        self._seconds = timeout_seconds
         self._seen_height, self._is_strict = seen_height, is_strict
         self._is_stream = seen_height == 0 and not is_strict
         self._member = member_of(writer.sender.signer().identity)
         self._failures: dict[Series, LedgerError] = {}
         self._failures_end_at = 0.0
-        self._binder = Binder(writer, seconds)
+        self._binder = Binder(writer, timeout_seconds)
         self._sorter: Sorter | None = None
         """That of the last check, if it waits for `binds`."""
-        self._legs = LegScreen(writer.session, seconds)
+        self._legs = LegScreen(writer.session, timeout_seconds)
         self._note = lru_cache(1024)(lambda finding: warn([finding], may_raise=False))
         self.terms: KnownTerms = KnownTerms(
-            writer.session, seconds, writer.sender.co_authors, binds=privacy.is_asked
+            writer.session, timeout_seconds, writer.sender.co_authors, binds=privacy.is_asked
         )
         self.runs: list[Run] = []
         self.parcels: deque[Parcel] = deque()

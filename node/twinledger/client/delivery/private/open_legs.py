@@ -11,7 +11,7 @@ from typing import Final, TypeAlias
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.delivery.loads import Run
-from twinledger.client.delivery.private.sorting import Refusal, picked
+from twinledger.client.delivery.private.sorting import Refusal, select_samples
 from twinledger.client.sending.trusted import trusted_answers
 from twinledger.client.sending.write_terms import Binding, KnownTerms
 from twinledger.core.ledger.canonical import Timestamp
@@ -29,8 +29,8 @@ _Leg: TypeAlias = tuple[str, str, int]
 class LegScreen:
     """The questions of one writer. Most series have no first leg, and need none."""
 
-    def __init__(self, session: Session, seconds: float | None) -> None:
-        self._session, self._seconds = session, seconds
+    def __init__(self, session: Session, timeout_seconds: float | None) -> None:
+        self._session, self._seconds = session, timeout_seconds
         self._clear_us: dict[_Leg, int] = {}
         """The times from which legs take all samples. No later block changes that."""
 
@@ -51,11 +51,11 @@ class LegScreen:
         for run in runs:
             legs = known.twins[run.twin_id].series[run.series].first_legs
             barred = [*_barred(run, legs, answers, member)]
-            refused += [Refusal(picked(run, indexes), error) for indexes, error in barred]
+            refused += [Refusal(select_samples(run, indexes), error) for indexes, error in barred]
             if not barred:
                 kept.append(run)
             elif left := {*range(len(run.samples))}.difference(*(indexes for indexes, _ in barred)):
-                kept.append(picked(run, sorted(left)))
+                kept.append(select_samples(run, sorted(left)))
         if len(self._clear_us) > _REMEMBERED_MAX:
             self._clear_us = {}
         self._clear_us |= {
@@ -94,13 +94,13 @@ def _barred(
 
 
 async def _ask(
-    session: Session, asked: Sequence[pb.AskedLeg], seconds: float | None
+    session: Session, asked: Sequence[pb.AskedLeg], timeout_seconds: float | None
 ) -> list[pb.OpenLeg]:
     """Returns the strictest answer of the trusted nodes for each. They keep different receipts."""
     legs = list[pb.OpenLeg]()
     while page := asked[len(legs) : len(legs) + _ASKED_MAX]:
         call = partial(_answer_of, pb.FindOpenLegsRequest(legs=page))
-        answers = await trusted_answers(session, call, lambda _: b"", seconds)
+        answers = await trusted_answers(session, call, lambda _: b"", timeout_seconds)
         legs += (max(alike, key=lambda leg: leg.before_us) for alike in zip(*answers, strict=False))
     return legs
 

@@ -21,7 +21,7 @@ _REMEMBERED_MAX: Final = 200_000
 async def refused_series(
     session: Session,
     public: Collection[Series],
-    seconds: float | None,
+    timeout_seconds: float | None,
     waiting: Iterable[Series] = (),
 ) -> dict[Series, LedgerError]:
     """Returns a refusal for each given series that must be declared public, and is not.
@@ -32,14 +32,14 @@ async def refused_series(
     if not unknown or current_consent().public:
         return {}
     refusals = await private_names(
-        session, [(twin_id, SERIES + name) for twin_id, name in unknown], seconds
+        session, [(twin_id, SERIES + name) for twin_id, name in unknown], timeout_seconds
     )
     refused = {(twin, path.removeprefix(SERIES)): error for (twin, path), error in refusals.items()}
     turning = {twin_id for twin_id, _ in waiting}
     beside_waiting = [
         (twin_id, name) for twin_id, name in unknown - refused.keys() if twin_id in turning
     ]
-    for twin_id, name in await _new_among(session, beside_waiting, seconds):
+    for twin_id, name in await _new_among(session, beside_waiting, timeout_seconds):
         refused[twin_id, name] = new_name_refusal((twin_id, SERIES + name))
     if len(session.public_series) > _REMEMBERED_MAX:
         session.public_series.clear()
@@ -48,12 +48,12 @@ async def refused_series(
 
 
 async def _new_among(
-    session: Session, series: Collection[Series], seconds: float | None
+    session: Session, series: Collection[Series], timeout_seconds: float | None
 ) -> list[Series]:
     """Returns those that have no public sample, as far as this identity may write them."""
     if not series:
         return []
-    known = KnownTerms(session, seconds, binds=True)
+    known = KnownTerms(session, timeout_seconds, binds=True)
     await known.refresh(by_twin(series))
     return [
         (twin_id, name)

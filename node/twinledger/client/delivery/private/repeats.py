@@ -22,7 +22,7 @@ async def checked_times(
     writer: Writer,
     twin_id: str,
     samples: Mapping[str, Samples],
-    seconds: float | None,
+    timeout_seconds: float | None,
     *,
     dry_run: bool = False,
 ) -> AsyncIterator[None]:
@@ -35,7 +35,7 @@ async def checked_times(
     }
     try:
         with redirected(lambda _: None):  # the gaps of its reads do not concern a writer
-            findings = await checks.of_times(times, seconds, dry_run=dry_run)
+            findings = await checks.of_times(times, timeout_seconds, dry_run=dry_run)
         warn(findings.values())
         yield
     except BaseException:

@@ -93,7 +93,7 @@ class PrivateWrite:
 
     def skip(self) -> None:
         """Warns if the named readers have no effect, since no sample is new."""
-        warn(self._courier.chooser.unheeded(self.terms, self._names[0]))
+        warn(self._courier.chooser.unused_reader_warnings(self.terms, self._names[0]))
 
     async def send(self, *, together: bool = False) -> list[TransactionReceipt]:
         """Sends the samples of the last `check`; if `together`, in one transaction."""

@@ -257,8 +257,12 @@ class Sorter:
             except LedgerError as error:
                 misfits[index] = next(iter(misfits.values()), error)
         if misfits:
-            self.refused.append(Refusal(picked(run, [*misfits]), next(iter(misfits.values()))))
-            run = picked(run, [index for index in range(len(values)) if index not in misfits])
+            self.refused.append(
+                Refusal(select_samples(run, [*misfits]), next(iter(misfits.values())))
+            )
+            run = select_samples(
+                run, [index for index in range(len(values)) if index not in misfits]
+            )
         return key, run, stored, _weight(stored)
 
 
@@ -308,14 +312,14 @@ def _cut(run: Run, borders_us: list[int]) -> Iterator[Run]:
     else:
         end_of = [*map(end_us, times_us)].__getitem__
         for _, indexes in groupby(sorted(range(len(times_us)), key=end_of), end_of):
-            yield picked(run, [*indexes])
+            yield select_samples(run, [*indexes])
 
 
 def _sliced(run: Run, part: slice) -> Run:
     return Run(run.twin_id, run.series, run.samples[part], run.sources[part])
 
 
-def picked(run: Run, indexes: Sequence[int]) -> Run:
+def select_samples(run: Run, indexes: Sequence[int]) -> Run:
     """Returns the samples of a run at `indexes`."""
     times_us, values = run.samples.times_us, run.samples.values
     samples = checked_samples(

@@ -20,7 +20,7 @@ _PARTIAL: Final = "There are too many twins to tell of each whether a rule reads
 
 
 async def examine(
-    session: Session, operations: Sequence[Operation], seconds: float | None
+    session: Session, operations: Sequence[Operation], timeout_seconds: float | None
 ) -> tuple[list[Finding], LedgerError | None]:
     """Returns a transaction's findings, and the error that stops it unless that is confirmed."""
     if not await has_private_series(session):
@@ -31,18 +31,21 @@ async def examine(
     )
     examined = [_creation(twin.twin_id, twin.model) for twin in created]
     examined += [operation for operation in operations if operation.WhichOneof("kind") in _EXAMINED]
-    answer = await _ask(session, examined, seconds)
+    answer = await _ask(session, examined, timeout_seconds)
     error = _error(answer.rules) if answer.rules and not current_consent().ignore_rules else None
     return _notes(answer), error
 
 
 async def of_bindings(
-    session: Session, bindings: Sequence[Operation], new: Mapping[str, str], seconds: float | None
+    session: Session,
+    bindings: Sequence[Operation],
+    new: Mapping[str, str],
+    timeout_seconds: float | None,
 ) -> dict[tuple[str, str], LedgerError]:
     """Returns the error for each bound series that a rule reads. `new` has future twins' models."""
     twin_ids = sorted({binding.bind_series.twin_id for binding in bindings} & new.keys())
     bindings = [*(_creation(twin_id, new[twin_id]) for twin_id in twin_ids), *bindings]
-    answer = await _ask(session, bindings, seconds)
+    answer = await _ask(session, bindings, timeout_seconds)
     warn(_notes(answer), may_raise=False)
     rules = () if current_consent().ignore_rules else answer.rules
     series = [(bindings[rule.operation].bind_series.twin_id, rule.series) for rule in rules]
@@ -54,7 +57,7 @@ def _creation(twin_id: str, model: str) -> Operation:
 
 
 async def _ask(
-    session: Session, operations: Iterable[Operation], seconds: float | None
+    session: Session, operations: Iterable[Operation], timeout_seconds: float | None
 ) -> pb.FindBlindRulesResponse:
     request = pb.FindBlindRulesRequest(
         operations=[operation.SerializeToString() for operation in operations]
@@ -63,7 +66,7 @@ async def _ask(
         session,
         lambda node, left: node.segments.FindBlindRules(request, timeout=left),
         pb.FindBlindRulesResponse.SerializeToString,
-        seconds,
+        timeout_seconds,
         members=session.nodes.needed,  # this answer releases no sample
     )
     return answers[0]

@@ -231,7 +231,7 @@ class RuleCache:
                     self._models[model_id] = {key: record.model for key, record in records.items()}
                 book.models |= self._models[model_id]
 
-    async def standing(self, book: "rulebook.Rulebook", twin: Twin) -> "rulebook.Standing":
+    async def facts(self, book: "rulebook.Rulebook", twin: Twin) -> "rulebook.Standing":
         """Reads what a book needs to bind a twin: its model, and the rules that followed it."""
         followed = []
         if any(rule.definition.second.subtypes for rule in book.rules.values()):
@@ -240,7 +240,7 @@ class RuleCache:
         if has_terms or (self.has_unlisted and await self.has(Feature.SECOND_EDITION)):
             rules = await twin_rules.reported(self._session, twin.id, None)
             followed = [rule for rule in rules if rule.followed]
-        return rulebook.Standing(twin.id, twin.owner, twin.model, followed)
+        return rulebook.TwinFacts(twin.id, twin.owner, twin.model, followed)
 
     async def twin(self, twin_id: str) -> Twin | None:
         """Reads a twin; None if it does not exist or is hidden from this client."""
@@ -259,9 +259,9 @@ class RuleCache:
         writing = self.writing[twin_id] = Writing(frozenset(), {})
         if twin := await self.twin(twin_id):
             book = self.book()
-            ids = frozenset(book.binding(rulebook.Standing(twin.id, twin.owner, twin.model)))
+            ids = frozenset(book.rules_of(rulebook.TwinFacts(twin.id, twin.owner, twin.model)))
             if is_whole := is_whole or bool(ids):  # one that has followed may displace these
-                ids = frozenset(book.binding(await self.standing(book, twin)))
+                ids = frozenset(book.rules_of(await self.facts(book, twin)))
             latest_us = {series.name: series.latest_us for series in twin.series}
             writing = self.writing[twin_id] = Writing(ids, latest_us, is_whole=is_whole)
         return writing

@@ -9,7 +9,7 @@ from twinledger.client.plans.consequences.cache import escape_untrusted, first_f
 from twinledger.client.plans.consequences.excerpt import Excerpt
 from twinledger.client.plans.consequences.faults import LACKS_RIGHT, effect_of_lack, faults
 from twinledger.client.plans.consequences.rule_rights import SAMPLED_TWINS
-from twinledger.client.plans.consequences.rulebook import Standing
+from twinledger.client.plans.consequences.rulebook import TwinFacts
 from twinledger.client.plans.consequences.terms import kept_content, kept_series
 from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.client.records.rules import RuleVersion
@@ -42,11 +42,11 @@ def compare(before: Excerpt, after: Excerpt, member: str) -> list[Finding]:
     ]
     lacks = {(finding.fields["rule"], finding.fields["path"]) for finding in certain}
     for twin_id, twin in before.twins.items():
-        old = twin.standing
-        new = after.twins[twin_id].standing
+        old = twin.facts
+        new = after.twins[twin_id].facts
         changes += _of_twin(before, after, old, new)
         fleet_changes += _of_fleet_rules(before, after, old, new)
-        for rule in after.book.binding(new).values() if lacks and old != new else ():
+        for rule in after.book.rules_of(new).values() if lacks and old != new else ():
             grants = _fleet_grants(after, new.owner, rule)
             advice += [
                 _advice(rule, grant, True) for grant in grants if (rule.id, grant.path) in lacks
@@ -107,18 +107,18 @@ def rebound(before: Excerpt, after: Excerpt) -> set[str]:
 
 
 def _bindings(excerpt: Excerpt) -> set[tuple[str, str]]:
-    twins = (state.standing for state in excerpt.twins.values())
-    return {(rule_id, twin.id) for twin in twins for rule_id in excerpt.book.binding(twin)}
+    twins = (state.facts for state in excerpt.twins.values())
+    return {(rule_id, twin.id) for twin in twins for rule_id in excerpt.book.rules_of(twin)}
 
 
-def _of_twin(before: Excerpt, after: Excerpt, old: Standing, new: Standing) -> Iterator[Finding]:
+def _of_twin(before: Excerpt, after: Excerpt, old: TwinFacts, new: TwinFacts) -> Iterator[Finding]:
     twin = after.twins[new.id]
-    rules = after.book.binding(new)
+    rules = after.book.rules_of(new)
     if old.owner != new.owner:
         yield from kept_content(new.id, twin.contents, new.owner)
         yield from kept_series(new.id, twin.private_series, new.owner)
     if (old.owner, old.model) != (new.owner, new.model):
-        both = before.book.binding(old), rules
+        both = before.book.rules_of(old), rules
         definitions = (
             {name: version.definition for name, version in versions.items()} for versions in both
         )
@@ -143,8 +143,8 @@ def _of_twin(before: Excerpt, after: Excerpt, old: Standing, new: Standing) -> I
 
 
 def ended_and_started(
-    twin: Standing,
-    after: Standing,
+    twin: TwinFacts,
+    after: TwinFacts,
     old: Mapping[str, RuleDefinition],
     new: Mapping[str, RuleDefinition],
 ) -> Iterator[Finding]:
@@ -190,7 +190,7 @@ def _replaces(copy: RuleDefinition, rule: RuleDefinition) -> bool:
 
 
 def _of_fleet_rules(
-    before: Excerpt, after: Excerpt, old: Standing, new: Standing
+    before: Excerpt, after: Excerpt, old: TwinFacts, new: TwinFacts
 ) -> Iterator[Finding]:
     """Yields the fleet rules that end or start as a side effect of a change of their twin."""
     had, has = ({*excerpt.twins[new.id].policy.sign_offs} for excerpt in (before, after))
@@ -224,7 +224,7 @@ def _fleet_grants(excerpt: Excerpt, owner: str, rule: RuleVersion) -> Sequence[F
     """Returns the fleet grants that a rule for a model lacks on an owner's future twins."""
     if not (model := rule.definition.model) or owner not in excerpt.fleets:
         return ()
-    access = excerpt.access(Standing("", owner, model))
+    access = excerpt.access(TwinFacts("", owner, model))
     grants = dict[str, FleetRule]()
     subject = Subject.parse(f"member:{rule.member}:operator")
     fleet = excerpt.fleets[owner].get(fleet_name(model), NO_POLICY)

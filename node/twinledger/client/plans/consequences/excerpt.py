@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.rule_rights import Links
-from twinledger.client.plans.consequences.rulebook import Rulebook, Standing
+from twinledger.client.plans.consequences.rulebook import Rulebook, TwinFacts
 from twinledger.client.plans.order import changed_twin
 from twinledger.client.wire import batch_values, from_message
 from twinledger.core.consortium.identities import IdentityRecord
@@ -44,7 +44,7 @@ class TwinState:
         custodian: The member that has it, if that is not its owner.
     """
 
-    standing: Standing
+    facts: TwinFacts
     stored_model: str
     policy: Policy = NO_POLICY
     values: Mapping[str, Any] = field(default_factory=dict)
@@ -83,9 +83,9 @@ class Excerpt:
     fleets: dict[str, Mapping[str, Policy]] = field(default_factory=dict)
     identities: dict[str, IdentityRecord | None] = field(default_factory=dict)
     members: Collection[str] = ()
-    expected: set[Standing] = field(default_factory=set)
+    expected: set[TwinFacts] = field(default_factory=set)
 
-    def access(self, twin: Standing) -> Access:
+    def access(self, twin: TwinFacts) -> Access:
         """Returns what decides on access to a twin."""
         names = self.book.fleet_names(twin.model)
         fleet = {
@@ -116,11 +116,11 @@ class Excerpt:
 def _apply(excerpt: Excerpt, kind: str, body: Any, member: str) -> None:
     if kind == "register_model":
         owners = {member for rule in excerpt.book.rules.values() for member in rule.accepted_by}
-        excerpt.expected |= {Standing("", owner, body.model.id) for owner in owners}
+        excerpt.expected |= {TwinFacts("", owner, body.model.id) for owner in owners}
     elif kind == "create_twin":
-        excerpt.expected.add(Standing("", member, body.model))
-        standing = Standing(body.twin_id, member, body.model)
-        excerpt.twins[body.twin_id] = TwinState(standing, body.model, is_new=True)
+        excerpt.expected.add(TwinFacts("", member, body.model))
+        facts = TwinFacts(body.twin_id, member, body.model)
+        excerpt.twins[body.twin_id] = TwinState(facts, body.model, is_new=True)
     elif kind in ("put_fleet_rule", "delete_fleet_rule") and member in excerpt.fleets:
         fleet = excerpt.fleets[member]
         name = fleet_name(body.model)
@@ -135,15 +135,15 @@ def _change(twin: TwinState, book: Rulebook, kind: str, body: Any, member: str) 
         case "create_twin" | "update_twin" | "record":
             _write(twin, body)
         case "migrate_twin":
-            twin.standing = book.moved(twin.standing, model=body.model)
+            twin.facts = book.after_move(twin.facts, model=body.model)
             _write(twin, body)
         case "transfer_twin":
-            twin.standing = book.moved(twin.standing, owner=body.new_owner)
+            twin.facts = book.after_move(twin.facts, owner=body.new_owner)
         case "hand_over":
             twin.custodian = body.receiver
         case "end_rule":
-            kept = [version for version in twin.standing.followed if version.name != body.rule]
-            twin.standing = twin.standing._replace(followed=kept)
+            kept = [version for version in twin.facts.followed if version.name != body.rule]
+            twin.facts = twin.facts._replace(followed=kept)
         case "retire_twin":
             twin.is_retired = True
         case "relate" | "unrelate":

@@ -57,12 +57,12 @@ def faults(excerpt: Excerpt, running: Collection[tuple[str, str]]) -> Iterator[F
     )
     yield from _omissions(excerpt)
     for future in sorted(excerpt.expected):
-        for rule in book.binding(future).values():
+        for rule in book.rules_of(future).values():
             yield from _Bound(excerpt, rule, TwinState(future, future.model)).misfits(model_of)
     for twin_id, twin in excerpt.twins.items():
         if twin.is_retired:
             continue
-        for rule in book.binding(twin.standing).values():
+        for rule in book.rules_of(twin.facts).values():
             bound = _Bound(excerpt, rule, twin)
             yield from bound.misfits(model_of)
             yield from bound.obstacles(is_running=(rule.id, twin_id) in running)
@@ -87,10 +87,10 @@ class _Bound:
         self._excerpt = excerpt
         self._rule = rule
         self._twin = twin
-        self._id = escape_untrusted(twin.standing.id)
+        self._id = escape_untrusted(twin.facts.id)
         self._definition = definition = read_definition(rule.definition)
         self._condition_reads = definition.second.relationships if definition.second else []
-        self._finding = partial(Finding, rule=rule.id, twin=twin.standing.id)
+        self._finding = partial(Finding, rule=rule.id, twin=twin.facts.id)
 
     def obstacles(self, *, is_running: bool) -> Iterator[Finding]:
         """Yields what keeps it from reading, from acting, or from being true."""
@@ -107,8 +107,8 @@ class _Bound:
         is_tested = twin.is_written or not twin.relinked.isdisjoint(self._condition_reads)
         if rule.kind == "require" and is_tested:
             return  # the ledger rejects this very transaction, and says why
-        rights = rule_rights.lacking(
-            rule.id, rule.definition, twin.standing.id, twin.links, self._access
+        rights = rule_rights.missing_on_twin(
+            rule.id, rule.definition, twin.facts.id, twin.links, self._access
         )
         yield from map(self._of_right, rights)
         if rule.kind == "require" and self._condition_reads and self._is_false(is_running):
@@ -145,18 +145,17 @@ class _Bound:
             yield from self._out_of_reach(name, is_only=acts)
 
     def _out_of_reach(self, name: str, *, is_only: bool) -> Iterator[str]:
-        owner, member = self._twin.standing.owner, self._rule.member
+        owner, member = self._twin.facts.owner, self._rule.member
         fails = "fails" if is_only else "fails for one twin"
         for target in self._targets(name):
             its = (
-                f"whenever it fires on {self._id}: its {name},"
-                f" {escape_untrusted(target.standing.id)},"
+                f"whenever it fires on {self._id}: its {name}, {escape_untrusted(target.facts.id)},"
             )
             if is_only and target.is_retired:
                 yield f"will fail {its} is retired. Relate another"
-            elif owner not in (member, target.standing.owner):
+            elif owner not in (member, target.facts.owner):
                 yield f"{fails} {its} has another owner, and no grant helps"
-            elif (maker := self._twin.links[name, target.standing.id]) not in (owner, member):
+            elif (maker := self._twin.links[name, target.facts.id]) not in (owner, member):
                 yield (
                     f"{fails} {its} was related by {escape_untrusted(maker)}. Relate it anew as"
                     " the owner"
@@ -174,7 +173,7 @@ class _Bound:
         if right.sign_off:
             text += ": that needs a sign-off, for which a rule never counts."
             return finding(LACKS_RIGHT, text)
-        access = self._excerpt.access(twin.standing)
+        access = self._excerpt.access(twin.facts)
         caller = acting_identity(f"{member}/@")
         revocation = access.decide(caller, right.permission, right.path).rule
         is_revoked = revocation and revocation.path == right.path  # which beats every grant
@@ -224,7 +223,7 @@ class _Bound:
         """Yields each name that means something else than in the model that it was written for."""
         rule = self._rule
         twin = self._twin
-        model = self._twin.standing.model
+        model = self._twin.facts.model
         stays = model != twin.stored_model and (rule.has_terms or rule.definition.twin_id)
         if stays and (problem := self._problem()):
             text = f"The rule {rule.id} stays with {self._id}, but does not fit its new model"
@@ -235,7 +234,7 @@ class _Bound:
             for target in self._targets(name) if name else [twin]:
                 declared = source.target_id(name) if name and (source := model_of(own)) else ""
                 meant = declared or target.stored_model if name else own
-                actual = target.standing.model
+                actual = target.facts.model
                 old, new = (model_of(meant), model_of(actual)) if meant != actual else (None, None)
                 if old and new and (change := old.change_in(new, path)):
                     how = f"reaches, as the {name} of {self._id}," if name else "also binds"
@@ -244,13 +243,13 @@ class _Bound:
 
     def _problem(self) -> str:
         own = self._definition.to_message()
-        standing = self._twin.standing
-        own.twin_id = standing.id
+        facts = self._twin.facts
+        own.twin_id = facts.id
         if own.second.subtypes:
             own.second.subtypes = False
         models = self._excerpt.book.models
         checked = rule_text.check_rule(
-            print_rule(own), models=models, twin_model=standing.model, is_stored=True
+            print_rule(own), models=models, twin_model=facts.model, is_stored=True
         )
         return checked.problems[0].message if checked.problems else ""
 
@@ -259,13 +258,13 @@ class _Bound:
 
     def _access(self, twin_id: str) -> Access | None:
         twin = self._excerpt.twins.get(twin_id)
-        return self._excerpt.access(twin.standing) if twin else None
+        return self._excerpt.access(twin.facts) if twin else None
 
 
 def _omissions(excerpt: Excerpt) -> Iterator[Finding]:
     """Yields the rules that leave out a subtype or later version of which twins are expected."""
-    for member in sorted({standing.owner for standing in excerpt.expected}):
-        wanted = {standing.model for standing in excerpt.expected if standing.owner == member}
+    for member in sorted({facts.owner for facts in excerpt.expected}):
+        wanted = {facts.model for facts in excerpt.expected if facts.owner == member}
         own = excerpt.book.accepted_by(member)
         parents = excerpt.book.ancestry(*wanted)
         copies = [record.definition for record in own]
@@ -282,7 +281,7 @@ def _of_sign_offs(excerpt: Excerpt, twin: TwinState, gone: set[str]) -> Iterator
     for sign_off in twin.policy.sign_offs if excerpt.members else ():
         lost = missing_parties(sign_off.parties, sign_off.required, excerpt.members, gone)
         if lost and in_force(sign_off, excerpt.now_us):
-            where = escape_untrusted(twin.standing.id)
+            where = escape_untrusted(twin.facts.id)
             if sign_off.path:
                 where += f" at {sign_off.path}"
             text = (
@@ -291,13 +290,13 @@ def _of_sign_offs(excerpt: Excerpt, twin: TwinState, gone: set[str]) -> Iterator
             )
             if missing_parties(sign_off.parties, sign_off.required, excerpt.members, set()):
                 text += VOTE_RELEASES
-            yield Finding("SIGN_OFF_UNMEETABLE", text, twin=twin.standing.id, path=sign_off.path)
+            yield Finding("SIGN_OFF_UNMEETABLE", text, twin=twin.facts.id, path=sign_off.path)
 
 
 def _of_writers(excerpt: Excerpt, twin: TwinState, gone: set[str]) -> Iterator[Finding]:
     """Yields the devices that may not go on recording. A person would see the refusal."""
-    access = excerpt.access(twin.standing)
-    twin_id = twin.standing.id
+    access = excerpt.access(twin.facts)
+    twin_id = twin.facts.id
     for path, name in () if twin.hides_policy else twin.writers.items():
         device = excerpt.identities.get(name)
         if device is None or name in gone or device.role is not Role.DEVICE:

@@ -61,7 +61,11 @@ class _NeedsLeavingNode(LedgerError):  # noqa: N818 - likewise
 
 
 async def examine(
-    session: Session, operations: Sequence[Operation], seconds: float | None, *, refuses: bool
+    session: Session,
+    operations: Sequence[Operation],
+    timeout_seconds: float | None,
+    *,
+    refuses: bool,
 ) -> list[Finding]:
     """Returns the warnings about a transaction. The ledger itself reports what is invalid in it.
 
@@ -72,7 +76,7 @@ async def examine(
     warnings: list[Finding] = []
     leaving = {operation.revoke_identity.identity for operation in operations} - {""}
     deciding: list[Plan] = []
-    async with best_effort(session, seconds):
+    async with best_effort(session, timeout_seconds):
         for operation in operations:
             if operation.HasField("update_node") or operation.HasField("replace_node"):
                 before = (await session.read(read_consortium)).consortium
@@ -86,9 +90,11 @@ async def examine(
                 leaving.add(planned.removed.name)
                 if is_deciding:
                     deciding.append(planned)
-    warnings += (await needed_parties.losses_without(session, leaving, seconds)).warnings()
+    warnings += (await needed_parties.losses_without(session, leaving, timeout_seconds)).warnings()
     for planned in deciding if refuses else ():
-        warnings += await _check_deciding_removal(session, planned, session.seconds(seconds) / 2)
+        warnings += await _check_deciding_removal(
+            session, planned, session.seconds(timeout_seconds) / 2
+        )
     return warnings
 
 

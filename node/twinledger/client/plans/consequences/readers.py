@@ -30,7 +30,7 @@ _PAUSE_SECONDS: Final = 0.05
 
 
 async def left_out(
-    session: Session, operations: Sequence[Operation], member: str, seconds: float | None
+    session: Session, operations: Sequence[Operation], member: str, timeout_seconds: float | None
 ) -> list[Finding]:
     """Returns the readers that have left, or that a policy keeps out. `member` is the writer's."""
     named = [
@@ -56,7 +56,7 @@ async def left_out(
     findings = list[Finding]()
     policies = dict[str, TwinPolicy]()
     unchecked = dict.fromkeys(named)
-    async with best_effort(session, seconds), asyncio.timeout(_SECONDS_MAX):
+    async with best_effort(session, timeout_seconds), asyncio.timeout(_SECONDS_MAX):
         state = await PlainReads(session).consortium(None, allow_uncertified=True)
         for twin_id, path, text in [*unchecked]:
             reader, holder = Subject.parse(text), member_of_reader(text)

@@ -54,9 +54,9 @@ async def _of_endings(
             text += f" free one: {Step.END_RULE.inline(rule=name)}"
             findings.append(Finding("RULE_STAYS", text, rule=name))
         elif twin := after.twins.get(operation.end_rule.twin_id):
-            twin_id = escape_untrusted(twin.standing.id)
-            owner = escape_untrusted(twin.standing.owner)
-            for rule_id, staying in after.book.binding(twin.standing).items():
+            twin_id = escape_untrusted(twin.facts.id)
+            owner = escape_untrusted(twin.facts.owner)
+            for rule_id, staying in after.book.rules_of(twin.facts).items():
                 if staying.name == operation.end_rule.rule:
                     text = f"{owner} has accepted {rule_id}, which binds {twin_id} afterwards."
                     findings.append(Finding("RULE_STAYS", text, rule=rule_id, twin=twin_id))

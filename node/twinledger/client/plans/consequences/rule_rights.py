@@ -121,11 +121,11 @@ async def missing_rights(
         for twin_id in ids - accesses.keys():
             policy = await policy_of(twin_id)
             accesses[twin_id] = access_of(policy, now_us) if policy else None
-        missing += lacking(version_name, definition, twin.id, links, accesses.get)
+        missing += missing_on_twin(version_name, definition, twin.id, links, accesses.get)
     return [*dict.fromkeys(missing)]
 
 
-def lacking(
+def missing_on_twin(
     version_name: str,
     definition: RuleDefinition,
     twin_id: str,

@@ -20,7 +20,7 @@ from twinledger.v1.model_pb2 import Model
 _NO_ORIGIN: Final = Origin(TransactionId(b""), (), None, 0, 0, 0)
 
 
-class Standing(NamedTuple):
+class TwinFacts(NamedTuple):
     """The facts that select a twin's rules. Without an id, it stands for future twins."""
 
     id: str
@@ -104,7 +104,7 @@ class Rulebook:
             return model in family(scope.model, self.ancestry(model))
         return (scope.twin_id or twin_id, scope.model or model) == (twin_id, model)
 
-    def binding(self, twin: Standing) -> dict[str, RuleVersion]:
+    def rules_of(self, twin: TwinFacts) -> dict[str, RuleVersion]:
         """Returns the versions that bind a twin, by id."""
         own = [
             record.id
@@ -117,14 +117,14 @@ class Rulebook:
             for rule_id in with_followed(own, [*followed])
         }
 
-    def moved(self, twin: Standing, *, owner: str = "", model: str = "") -> Standing:
-        """Returns a twin after a transfer or a migration, with the rules that go along."""
-        after = Standing(twin.id, owner or twin.owner, model or twin.model)
-        accepted = self.binding(after)
+    def after_move(self, twin: TwinFacts, *, owner: str = "", model: str = "") -> TwinFacts:
+        """Returns a twin's facts after a transfer or a migration, with the rules that follow."""
+        after = TwinFacts(twin.id, owner or twin.owner, model or twin.model)
+        accepted = self.rules_of(after)
         is_sold = after.owner != twin.owner
         kept = [
             version
-            for name, version in self.binding(twin).items()
+            for name, version in self.rules_of(twin).items()
             if goes_along(
                 Terms(version.follows, version.parties),
                 is_sold,

@@ -112,9 +112,7 @@ class Survey:
         """Returns a warning for each fleet rule with a free label that no twin has."""
         member = self._member
         findings = []
-        used = {
-            twin.standing.model for twin in after.twins.values() if twin.standing.owner == member
-        }
+        used = {twin.facts.model for twin in after.twins.values() if twin.facts.owner == member}
         for model in sorted(
             {operation.put_fleet_rule.model for operation in operations} - {"", *used}
         ):
@@ -174,7 +172,7 @@ class Survey:
                 }
                 values = {f"{prop.section}/{prop.path}": prop.value for prop in twin.properties}
                 self._before.twins[twin_id] = TwinState(
-                    await cache.standing(self._before.book, twin),
+                    await cache.facts(self._before.book, twin),
                     twin.model,
                     rule_rights.own_policy(policy),
                     values | {path: twin_series.value for path, twin_series in series.items()},
@@ -219,26 +217,24 @@ class Survey:
             models.update(read_model(model.model).needs)
         await cache.read_models(before.book, models)
         after = before.after(operations, self._member)
-        awaited = [
-            rule for standing in after.expected for rule in after.book.binding(standing).values()
-        ]
+        awaited = [rule for facts in after.expected for rule in after.book.rules_of(facts).values()]
         models = {
             version.definition.model for version in (*awaited, *after.book.accepted_in(operations))
         }
         names = set[str]()
         for twin in after.twins.values():
-            for rule in after.book.binding(twin.standing).values():
+            for rule in after.book.rules_of(twin.facts).values():
                 models.add(rule.definition.model)
                 for name in read_definition(rule.definition).relationships:
                     names.add(name)
                     await self._read_twins(twin.targets(name)[:_TARGETS_MAX])
-        twins = [state.standing for state in (*before.twins.values(), *after.twins.values())]
-        await cache.read_models(before.book, models | {standing.model for standing in twins})
+        twins = [state.facts for state in (*before.twins.values(), *after.twins.values())]
+        await cache.read_models(before.book, models | {facts.model for facts in twins})
         contents = [content for model in before.book.models.values() for content in model.contents]
         followed = (content.relationship.target for content in contents if content.name in names)
         await cache.read_models(before.book, followed)
         if await cache.has(Feature.SECOND_EDITION):
-            for owner in {self._member, *(standing.owner for standing in twins)}:
+            for owner in {self._member, *(facts.owner for facts in twins)}:
                 rules = await cache.reads.fleet_rules(owner, None)
                 before.fleets[owner] = rule_rights.fleet_of(rules)
         await self._read_signers(operations, after)
@@ -275,7 +271,7 @@ class Survey:
 def _terms(excerpt: Excerpt, twin_id: str) -> object:
     """Returns what an approval of a twin rests on, besides rules and fleet rules."""
     twin = excerpt.twins.get(twin_id)
-    return twin and (twin.standing.owner, twin.standing.model, twin.policy)
+    return twin and (twin.facts.owner, twin.facts.model, twin.policy)
 
 
 def _subject_of(change: Operation) -> str:

@@ -1,7 +1,7 @@
-"""Reads the twins, rules and models that a write meets, and makes a stand-in for each twin.
+"""Reads the twins, rules and models that a write meets, and simulates each twin.
 
 Every read is unverified, and none may fail. Where a twin is hidden or beyond a limit, a hidden
-stand-in takes its place, with every rule that it may have.
+simulated twin takes its place, with every rule that it may have.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping
@@ -11,8 +11,14 @@ from typing import Final
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.cache import RuleCache, read_along
-from twinledger.client.plans.consequences.rulebook import Rulebook, Standing
-from twinledger.client.plans.rehearsing.stand_in import Binding, Leaves, Scene, StandIn, is_silent
+from twinledger.client.plans.consequences.rulebook import Rulebook, TwinFacts
+from twinledger.client.plans.rehearsing.stand_in import (
+    Binding,
+    Context,
+    Leaves,
+    SimulatedTwin,
+    is_silent,
+)
 from twinledger.client.reading import twin_requests, twin_rules
 from twinledger.client.records.rules import RuleVersion
 from twinledger.client.records.twins import Twin, TwinSummary
@@ -33,33 +39,33 @@ _STEPS_MAX: Final = 3
 """How many relationships lie between a written twin and the last whose rules are followed."""
 
 
-class Cast:
-    """The stand-ins of one rehearsal."""
+class SimulatedTwins:
+    """The simulated twins of one rehearsal."""
 
     def __init__(
         self,
         session: Session,
         cache: RuleCache,
         resolve: Resolve,
-        scene: Scene,
+        context: Context,
         known: Mapping[str, TwinSummary],
     ) -> None:
         """`cache` must be fresh. `known` has twins that the caller has just read."""
         self._session = session
         self._cache = cache
         self._resolve = resolve
-        self._scene, self._known = scene, known
-        self._member = scene.member
+        self._context, self._known = context, known
+        self._member = context.member
         self._definitions: dict[str, Definition] = {}
         self._new_models: dict[str, Model] = {}
         self._book = cache.book()
         self._book_before = Rulebook({**self._book.rules}, self._book.models)
         self._compiled: dict[str, ResolvedModel] = {}
-        self._twins: dict[str, StandIn] = {}
-        self._seen: dict[str, Standing] = {}
+        self._twins: dict[str, SimulatedTwin] = {}
+        self._seen: dict[str, TwinFacts] = {}
         """Each twin's model and owner, empty if hidden. Only those that rules read are kept too."""
-        self._bare_targets: dict[str, StandIn] = {}
-        """Stand-ins without values for the others, where a rule acts on them."""
+        self._bare_targets: dict[str, SimulatedTwin] = {}
+        """Simulated twins without values for the others, where a rule acts on them."""
         self._newly_accepted: list[RuleVersion] = []
         self._passed_samples: dict[str, Leaves] = {}
         """The latest samples that the write gives the others, which may yet get a rule."""
@@ -93,10 +99,12 @@ class Cast:
             self._compiled[model_id] = ResolvedModel(model_id, models, {})
         return self._compiled.get(model_id) or await self._resolve(model_id)
 
-    async def written(self, twin_id: str, new_model: str | None, *, is_new: bool) -> StandIn | None:
+    async def written(
+        self, twin_id: str, new_model: str | None, *, is_new: bool
+    ) -> SimulatedTwin | None:
         """Returns a twin that the write changes, creates or migrates; None if no rule sees it."""
         if is_new and twin_id not in self._twins:
-            self._seen[twin_id] = Standing(twin_id, self._member, new_model or "")
+            self._seen[twin_id] = TwinFacts(twin_id, self._member, new_model or "")
             if twin := self._keep(await self._new(self._seen[twin_id])):
                 self._steps_left[twin_id] = _STEPS_MAX  # nothing is related to it yet
         elif new_model and not is_new:
@@ -134,7 +142,9 @@ class Cast:
         else:
             self._partial.add(source_id)
 
-    async def rebind(self, twin_id: str, *, model: str = "", owner: str = "") -> StandIn | None:
+    async def rebind(
+        self, twin_id: str, *, model: str = "", owner: str = ""
+    ) -> SimulatedTwin | None:
         """Gives a twin its rules after an acceptance, a migration or a transfer."""
         was_passed_over = twin_id in self._seen
         is_migration = bool(model)
@@ -142,13 +152,13 @@ class Cast:
         stored = await self._read(twin_id)
         old = self._seen[twin_id]
         await self._cache.read_models(self._book, [old.model, model])
-        new = self._seen[twin_id] = self._book.moved(old, owner=owner, model=model)
+        new = self._seen[twin_id] = self._book.after_move(old, owner=owner, model=model)
         model = new.model
         rules = await self._rules(new._replace(owner=new.owner or self._member))
         if not (model or old.owner):
             rules += self._possible(twin_id)
         if twin is None:
-            twin = self._bare_targets.get(twin_id) or StandIn(twin_id, model, self._scene)
+            twin = self._bare_targets.get(twin_id) or SimulatedTwin(twin_id, model, self._context)
             if stored is not None or not old.owner:
                 twin.begin(stored)
             twin.is_partial |= twin_id in self._partial or twin_id in self._bare_targets
@@ -163,25 +173,25 @@ class Cast:
                 kept.meet_new_rules()
         return kept
 
-    async def _new(self, twin: Standing, steps: int = _STEPS_MAX) -> StandIn:
+    async def _new(self, twin: TwinFacts, steps: int = _STEPS_MAX) -> SimulatedTwin:
         return await self._stand_in(twin.id, twin.model, await self._rules(twin), steps)
 
-    async def _rules(self, twin: Standing) -> list[RuleVersion]:
+    async def _rules(self, twin: TwinFacts) -> list[RuleVersion]:
         if any(rule.definition.second.subtypes for rule in self._book.rules.values()):
             await self._cache.read_models(self._book, [twin.model])
         # A rule that the write replaces may fire before that.
-        return [*(self._book_before.binding(twin) | self._book.binding(twin)).values()]
+        return [*(self._book_before.rules_of(twin) | self._book.rules_of(twin)).values()]
 
-    async def _existing(self, twin_id: str, *, is_written: bool = False) -> StandIn | None:
-        """Returns the stand-in of a twin; None if no rule reads its values."""
+    async def _existing(self, twin_id: str, *, is_written: bool = False) -> SimulatedTwin | None:
+        """Returns the simulation of a twin; None if no rule reads its values."""
         if twin_id in self._seen:
             return self._twins.get(twin_id)
         twin = await self._read(twin_id)
         if twin is not None:
-            self._seen[twin_id] = await self._cache.standing(self._book, twin)
+            self._seen[twin_id] = await self._cache.facts(self._book, twin)
             rules = await self._rules(self._seen[twin_id])
         else:
-            self._seen[twin_id], rules = Standing(twin_id, "", ""), self._possible(twin_id)
+            self._seen[twin_id], rules = TwinFacts(twin_id, "", ""), self._possible(twin_id)
             if is_written:
                 known = await twin_rules.for_writer(self._session, twin_id)
                 rules = [*known.binding, *self._newly_accepted]
@@ -206,7 +216,7 @@ class Cast:
         known = self._known.get(twin_id)
         return known if isinstance(known, Twin) else await self._cache.twin(twin_id)
 
-    def _keep(self, twin: StandIn) -> StandIn | None:
+    def _keep(self, twin: SimulatedTwin) -> SimulatedTwin | None:
         if not (twin.bindings or self._read_along):  # an import may have millions
             return None
         self._twins[twin.id] = twin
@@ -214,12 +224,12 @@ class Cast:
 
     async def _stand_in(
         self, twin_id: str, model: str, rules: Iterable[RuleVersion], steps: int
-    ) -> StandIn:
-        twin = StandIn(twin_id, model, self._scene)
+    ) -> SimulatedTwin:
+        twin = SimulatedTwin(twin_id, model, self._context)
         await self._bind(twin, rules, steps)
         return twin
 
-    async def _bind(self, twin: StandIn, rules: Iterable[RuleVersion], steps: int) -> None:
+    async def _bind(self, twin: SimulatedTwin, rules: Iterable[RuleVersion], steps: int) -> None:
         distinct = {rule.id: rule for rule in rules}.values()
         # The ledger runs a model's rules before the twin's own.
         ordered = sorted(
@@ -236,12 +246,12 @@ class Cast:
                 action for action in binding.definition.actions if action.kind is ActionKind.CREATE
             ):
                 owner = binding.rule_id.partition("/")[0]
-                child = await self._new(Standing("", owner, action.name), steps - 1)
+                child = await self._new(TwinFacts("", owner, action.name), steps - 1)
                 if child.bindings:
                     child.targets[action.relationship].append(twin)
                     twin.offspring[action.name] = child
 
-    async def _hidden(self, rules: Iterable[RuleVersion]) -> StandIn:
+    async def _hidden(self, rules: Iterable[RuleVersion]) -> SimulatedTwin:
         twin = await self._stand_in("", "", rules, 0)
         twin.begin(None)
         return twin
@@ -250,7 +260,7 @@ class Cast:
         rules = [*self._cache.rules, *self._newly_accepted]
         return [rule for rule in rules if not twin_id or rule.definition.twin_id in ("", twin_id)]
 
-    async def _link(self, twin: StandIn, steps: int) -> None:
+    async def _link(self, twin: SimulatedTwin, steps: int) -> None:
         """Gives a twin those that its rules reach, and those whose rules read it."""
         earlier = self._steps_left.get(twin.id)
         if steps <= (earlier or 0):
@@ -269,14 +279,14 @@ class Cast:
         if steps > 1 and self._read_along:  # a source needs a step to reach its targets
             await self._link_sources(twin, steps)
 
-    async def _link_known(self, twin: StandIn, steps: int) -> None:
+    async def _link_known(self, twin: SimulatedTwin, steps: int) -> None:
         if self._twins.get(twin.id) is twin:
             await self._link(twin, steps)
 
-    def _used(self, twin: StandIn) -> set[str]:
+    def _used(self, twin: SimulatedTwin) -> set[str]:
         return {name for binding in twin.bindings for name in binding.definition.relationships}
 
-    def _set_along(self, twin: StandIn) -> list[str]:
+    def _set_along(self, twin: SimulatedTwin) -> list[str]:
         """Returns the relationships whose targets it may change. No rule of the others matters."""
         actions = (action for binding in twin.bindings for action in binding.definition.actions)
         return [
@@ -286,7 +296,7 @@ class Cast:
         ]
 
     async def _link_targets(
-        self, twin: StandIn, relationships: Iterable[tuple[str, str]], steps: int
+        self, twin: SimulatedTwin, relationships: Iterable[tuple[str, str]], steps: int
     ) -> None:
         used = self._used(twin)
         set_along = self._set_along(twin)
@@ -302,14 +312,14 @@ class Cast:
                 target = await self._hidden(self._possible())
             else:
                 target = await self._existing(target_id) or self._bare_targets.setdefault(
-                    target_id, StandIn(target_id, "", self._scene)
+                    target_id, SimulatedTwin(target_id, "", self._context)
                 )
             twin.targets[name].append(target)
             target.sources.append(twin)
             if name in set_along:
                 await self._link_known(target, steps - 1)
 
-    async def _link_sources(self, twin: StandIn, steps: int) -> None:
+    async def _link_sources(self, twin: SimulatedTwin, steps: int) -> None:
         writer = await twin_rules.for_writer(self._session, twin.id)
         unseen = self._possible() if writer.has_more else writer.reading
         if not twin.is_hidden:

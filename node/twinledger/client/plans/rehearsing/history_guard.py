@@ -59,26 +59,34 @@ class HistoryGuard:
     async def check(
         self,
         transactions: Sequence[Sequence[Operation]],
-        seconds: float | None,
+        timeout_seconds: float | None,
         *,
         dry_run: bool = False,
     ) -> None:
         """Raises OLD_SAMPLES_WOULD_COMMAND unless the call allows it; a dry run only warns."""
         old_before_us = self._session.time.now_us - OLD_US
-        stop(await self._harm(transactions, old_before_us, seconds), dry_run=dry_run)
+        stop(await self._harm(transactions, old_before_us, timeout_seconds), dry_run=dry_run)
 
     async def refusal(
-        self, transactions: Sequence[Sequence[Operation]], seconds: float | None, member: str
+        self,
+        transactions: Sequence[Sequence[Operation]],
+        timeout_seconds: float | None,
+        member: str,
     ) -> LedgerError | None:
         """Returns the error that `check` would raise for a member's transactions."""
-        harm = await self._harm(transactions, self._session.time.now_us - OLD_US, seconds, member)
+        harm = await self._harm(
+            transactions, self._session.time.now_us - OLD_US, timeout_seconds, member
+        )
         return tally.refusal(harm) if harm else None
 
     async def refusals(
-        self, transactions: Sequence[Sequence[Operation]], old_before_us: int, seconds: float | None
+        self,
+        transactions: Sequence[Sequence[Operation]],
+        old_before_us: int,
+        timeout_seconds: float | None,
     ) -> dict[str, LedgerError]:
         """Returns the error of each twin for whose samples `check` would raise."""
-        harm = await self._harm(transactions, old_before_us, seconds)
+        harm = await self._harm(transactions, old_before_us, timeout_seconds)
         return {
             twin_id: error
             for firings in harm
@@ -137,7 +145,7 @@ class HistoryGuard:
         self,
         transactions: Sequence[Sequence[Operation]],
         old_before_us: int,
-        seconds: float | None,
+        timeout_seconds: float | None,
         member: str = "",
     ) -> "Sequence[rule_records.RuleFirings]":
         """Rehearses, and waits for the ledger as long as a transaction of the call would."""
@@ -149,7 +157,7 @@ class HistoryGuard:
         }
         if not old or current_consent().allow_commands:
             return ()
-        deadline = Deadline(self._session.seconds(seconds))
+        deadline = Deadline(self._session.seconds(timeout_seconds))
         while True:
             try:
                 # Another kind of write may have read the rules just before one was added.
@@ -173,11 +181,13 @@ class HistoryGuard:
         self, old_before_us: int, known: Mapping[str, TwinSummary], member: str = ""
     ) -> "rehearsal_module.Rehearsal":
         own = self._session.identity.member if self._session.identity else ""
-        scene = stand_in.Scene(self._session.time.now_us, old_before_us, member or own)
+        context = stand_in.Context(self._session.time.now_us, old_before_us, member or own)
         if await self._cache.has(Feature.OLD_DATA):
-            scene.protocol = Feature.OLD_DATA.since
-        cast = casting.Cast(self._session, self._cache, self._resolve, scene, known)
-        return rehearsal_module.Rehearsal(self._session, self._reads, cast, scene)
+            context.protocol = Feature.OLD_DATA.since
+        simulated = casting.SimulatedTwins(
+            self._session, self._cache, self._resolve, context, known
+        )
+        return rehearsal_module.Rehearsal(self._session, self._reads, simulated, context)
 
 
 def stop(firings: "Sequence[rule_records.RuleFirings]", *, dry_run: bool) -> None:

@@ -1,4 +1,4 @@
-"""Takes the transactions of one write through the stand-ins of its twins."""
+"""Takes the transactions of one write through its simulated twins."""
 
 from collections import defaultdict
 from collections.abc import Sequence
@@ -8,13 +8,13 @@ from typing import Any, Final
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
 from twinledger.client.plans.rehearsing import tally, turns
-from twinledger.client.plans.rehearsing.casting import Cast
+from twinledger.client.plans.rehearsing.casting import SimulatedTwins
 from twinledger.client.plans.rehearsing.stand_in import (
     HIDDEN,
     SERIES,
+    Context,
     Leaf,
-    Scene,
-    StandIn,
+    SimulatedTwin,
     pass_deadlines,
 )
 from twinledger.client.reading.series.recorded_samples import read_samples
@@ -42,12 +42,14 @@ _KINDS: Final = ("create_twin", "update_twin", "migrate_twin", "record", "correc
 class Rehearsal:
     """One write of one member."""
 
-    def __init__(self, session: Session, reads: Reads, cast: Cast, scene: Scene) -> None:
+    def __init__(
+        self, session: Session, reads: Reads, simulated: SimulatedTwins, context: Context
+    ) -> None:
         self._session = session
         self._reads = reads
-        self._cast = cast
-        self._scene = scene
-        self._unfinished: dict[str, StandIn] = {}
+        self._simulated = simulated
+        self._context = context
+        self._unfinished: dict[str, SimulatedTwin] = {}
 
     async def take(self, operations: Sequence[Operation]) -> None:
         """Takes the next transaction."""
@@ -57,10 +59,10 @@ class Rehearsal:
             if (kind := operation.WhichOneof("kind")) in _KINDS:
                 by_twin[getattr(operation, kind).twin_id].append(operation)
             elif kind in ("relate", "unrelate"):
-                note = self._cast.relate if kind == "relate" else self._cast.unrelate
+                note = self._simulated.relate if kind == "relate" else self._simulated.unrelate
                 links.append((note, getattr(operation, kind)))
             else:
-                await self._cast.define(operation)
+                await self._simulated.define(operation)
         for twin_id, own in by_twin.items():
             models = (
                 operation.migrate_twin.model or operation.create_twin.model
@@ -68,41 +70,43 @@ class Rehearsal:
             )
             model = next(filter(None, models), None)
             is_new = own[0].HasField("create_twin")
-            await self._cast.written(twin_id, model, is_new=is_new)
+            await self._simulated.written(twin_id, model, is_new=is_new)
         for sale in (
             operation.transfer_twin
             for operation in operations
             if operation.HasField("transfer_twin")
         ):
-            await self._cast.rebind(sale.twin_id, owner=sale.new_owner)
+            await self._simulated.rebind(sale.twin_id, owner=sale.new_owner)
         for note, link in links:
             await note(link.source_id, link.name, link.target_id)
         for twin_id, own in by_twin.items():
-            if twin := await self._cast.written(twin_id, None, is_new=False):
+            if twin := await self._simulated.written(twin_id, None, is_new=False):
                 await self._write(twin, own)
                 self._unfinished[twin.id] = twin
             else:
                 for operation in own:
                     is_partial = operation.HasField("correct_samples") or bool(_changes(operation))
-                    self._cast.pass_over(twin_id, _last_samples(operation), is_partial=is_partial)
+                    self._simulated.pass_over(
+                        twin_id, _last_samples(operation), is_partial=is_partial
+                    )
 
     def firings(self) -> tuple[RuleFirings, ...]:
         """Returns what each rule would do if the write ended here."""
         twins = [*self._unfinished.values()]
         self._unfinished = {}
         for twin in twins:
-            self._scene.written = twin.id
+            self._context.written = twin.id
             twin.finish()
-        pass_deadlines(self._scene)
+        pass_deadlines(self._context)
         for twin in twins:
             targets = (target for listed in twin.targets.values() for target in listed)
             for stand_in in (twin, *twin.sources, *targets):
                 stand_in.excuse()
-        return tally.by_rule(self._scene.fired.values())
+        return tally.by_rule(self._context.fired.values())
 
-    async def _write(self, twin: StandIn, operations: Sequence[Operation]) -> None:
+    async def _write(self, twin: SimulatedTwin, operations: Sequence[Operation]) -> None:
         leaves, details = dict[str, Leaf](), list[Detail]()
-        model = await self._cast.model(twin.model)
+        model = await self._simulated.model(twin.model)
 
         def latest(key: str) -> Leaf:
             return leaves.get(key) or twin.leaves.get(key, _NO_SAMPLE)
@@ -115,7 +119,7 @@ class Rehearsal:
                 value = MISSING if change.delete else HIDDEN
                 if change.HasField("set"):
                     (value,) = _stored(model, key, [from_message(change.set)], latest(key))
-                leaves[key] = Leaf(value, self._scene.now_us)
+                leaves[key] = Leaf(value, self._context.now_us)
             for batch in operation.record.batches:
                 key, times_us = SERIES + batch.series, batch.times_us[:]
                 values = batch.doubles[:] or batch.ints[:] or [*map(from_message, batch.values)]

@@ -92,14 +92,14 @@ class Binding:
 class Deadline(NamedTuple):
     """A `when` that time alone will fire, because of an old change to the twin `written`."""
 
-    twin: "StandIn"
+    twin: "SimulatedTwin"
     binding: Binding
     cause_us: int
     written: str
 
 
 @dataclass(slots=True)
-class Scene:
+class Context:
     """What the twins of one rehearsal share.
 
     Attributes:
@@ -147,10 +147,10 @@ class _Readings:
         return is_own or path in self.binding.definition.paths
 
 
-Effect = tuple["StandIn", Leaves]
+Effect = tuple["SimulatedTwin", Leaves]
 
 
-class StandIn:
+class SimulatedTwin:
     """The values of a twin, as a write and its rules would change them.
 
     Attributes:
@@ -166,17 +166,17 @@ class StandIn:
         is_linked: False if it lies too far from the write for its relationships to be followed.
     """
 
-    def __init__(self, twin_id: str, model: str, scene: Scene) -> None:
+    def __init__(self, twin_id: str, model: str, context: Context) -> None:
         """It is a new twin until `begin`."""
         self.id: str = twin_id
         self.model: str = model
-        self.scene: Scene = scene
+        self.context: Context = context
         self.bindings: Sequence[Binding] = ()
         self.leaves: Leaves = {}
         self.relationships: dict[tuple[str, str], None] = {}
-        self.targets: defaultdict[str, list[StandIn]] = defaultdict(list)
-        self.sources: list[StandIn] = []
-        self.offspring: dict[str, StandIn] = {}
+        self.targets: defaultdict[str, list[SimulatedTwin]] = defaultdict(list)
+        self.sources: list[SimulatedTwin] = []
+        self.offspring: dict[str, SimulatedTwin] = {}
         self.heard_us: dict[str, int] = {}
         self.exists: bool = False
         self.is_partial: bool = False
@@ -188,7 +188,7 @@ class StandIn:
         """For each derived property, the time of the newest cause that has left it as it is."""
         self._written_us: dict[str, int] = {}
         """The block time at which each series was last written before the write."""
-        self.created_us: int = scene.now_us
+        self.created_us: int = context.now_us
         self._tests_presence = False
 
     def rebind(self, bindings: Sequence[Binding]) -> None:
@@ -225,17 +225,17 @@ class StandIn:
 
     def note_runs(self) -> None:
         """Notes the runs that fire without the write. Its targets must have their values."""
-        now_us = self.scene.now_us
+        now_us = self.context.now_us
         for binding in self.whens():
             second = binding.definition.second
-            if self._known_us(binding) < self.scene.old_before_us:  # the write has begun it
+            if self._known_us(binding) < self.context.old_before_us:  # the write has begun it
                 continue
             if second and second.is_timed and self.exists and self.holds(binding, self.leaves):
                 binding.watch.run = Run(now_us, now_us, now_us)
 
     def meet_new_rules(self) -> None:
         """Triggers the rules that an acceptance or a transfer finds due because of old samples."""
-        self.scene.written, old = self.id, self._old_leaves()
+        self.context.written, old = self.id, self._old_leaves()
         self.follow(
             {**self._stored, **{k: leaf for k, leaf in self.leaves.items() if k not in old}}
         )
@@ -248,14 +248,14 @@ class StandIn:
         leaves = self._old_leaves()
         for key, leaf in self.leaves.items():
             if not (key.startswith(SERIES) or key in listed or leaf.value is MISSING):
-                leaves[key] = Leaf(HIDDEN, leaf.time_us if key in leaves else self.scene.now_us)
+                leaves[key] = Leaf(HIDDEN, leaf.time_us if key in leaves else self.context.now_us)
         return leaves
 
     def _old_leaves(self) -> dict[str, Leaf]:
         """Returns copies of what the write's old samples have set, which count as changes."""
         written = ((key, self.leaves[key]) for key in changed(self._stored, self.leaves))
         return {
-            key: Leaf(*leaf) for key, leaf in written if leaf.time_us < self.scene.old_before_us
+            key: Leaf(*leaf) for key, leaf in written if leaf.time_us < self.context.old_before_us
         }
 
     def change(self, changes: Leaves) -> Leaves:
@@ -280,7 +280,7 @@ class StandIn:
             if cause_us is not None and (is_effect or is_silent(binding.definition)):
                 self._trigger(binding, cause_us)
             if cause_us is not None:
-                self._note_deadline(Deadline(self, binding, cause_us, self.scene.written), before)
+                self._note_deadline(Deadline(self, binding, cause_us, self.context.written), before)
         for source in self.sources if times_us else ():
             for binding in source.whens():
                 paths = (
@@ -288,21 +288,21 @@ class StandIn:
                 )
                 if causes_us := self.changed_us([related_path(path)[1] for path in paths], before):
                     source._trigger(binding, min(causes_us))  # noqa: SLF001 - its own class
-                    deadline = Deadline(source, binding, min(causes_us), self.scene.written)
+                    deadline = Deadline(source, binding, min(causes_us), self.context.written)
                     self._note_deadline(deadline, before)
 
     def _note_deadline(self, deadline: Deadline, before: Leaves) -> None:
         """Notes it if an old change of this twin sets it, renews it, or brings it forward."""
         twin = deadline.twin
         binding = deadline.binding
-        scene = self.scene
+        context = self.context
         rule = binding.definition
-        if deadline.cause_us < scene.old_before_us and rule.second and rule.expression.reads_now:
+        if deadline.cause_us < context.old_before_us and rule.second and rule.expression.reads_now:
             after, self.leaves = self.leaves, before
             earlier_us = twin.wait_us(binding)
             self.leaves = after
             if (wait_us := twin.wait_us(binding)) and (not earlier_us or wait_us < earlier_us):
-                scene.deadlines[id(binding)] = deadline
+                context.deadlines[id(binding)] = deadline
 
     def wait_us(self, binding: Binding) -> int | None:
         """Returns about how soon time alone may make a condition true; None if it never does."""
@@ -315,7 +315,7 @@ class StandIn:
 
     def pass_deadline(self, binding: Binding, cause_us: int) -> None:
         """Fires a rule that still waits for its time."""
-        if self._known_us(binding) < self.scene.old_before_us and self.wait_us(binding):
+        if self._known_us(binding) < self.context.old_before_us and self.wait_us(binding):
             apply(self.act(binding, Firing(cause_us, is_certain=False), self._resting(self.leaves)))
 
     def act(self, binding: Binding, firing: Firing, read: Read) -> list[Effect]:
@@ -331,7 +331,7 @@ class StandIn:
         if values is None:
             return []
         left = iter(values)
-        cause_us = self.scene.cause_us(firing)
+        cause_us = self.context.cause_us(firing)
         for action in rule.actions:
             leaves = {path: Leaf(next(left), cause_us, rule) for path, _ in action.assignments}
             if action.kind is ActionKind.SET:
@@ -354,16 +354,16 @@ class StandIn:
 
     def count(self, binding: Binding, firing: Firing, values: list[object]) -> None:
         """Counts a firing whose actions compute these values."""
-        scene = self.scene
+        context = self.context
         is_known = firing.is_certain and not self.is_hidden
-        is_old = scene.cause_us(firing) < scene.old_before_us
+        is_old = context.cause_us(firing) < context.old_before_us
         if old_data.debt_of(firing.age, binding.definition) != old_data.NO_DEBT:
             binding.left_out += is_known
             is_old = is_old and _commands(binding.definition, firing.age)
-        scene.fired[id(binding)] = binding
+        context.fired[id(binding)] = binding
         binding.count += is_known
         if is_old:
-            binding.old_causes.append(scene.written)
+            binding.old_causes.append(context.written)
         if not firing.is_late:
             binding.run_values = values if is_old else None
 
@@ -374,15 +374,15 @@ class StandIn:
             run = binding.watch.run
             read = self._resting(self.leaves)
             if late is not None and not late.acted_us:
-                late.acted_us = self.scene.now_us
+                late.acted_us = self.context.now_us
                 second = binding.definition.second
                 due_us = late.since_us + (second.duration_us if second else 0)
-                age = self.scene.age(binding.definition, due_us, is_late=True)
+                age = self.context.age(binding.definition, due_us, is_late=True)
                 firing = Firing(late.until_us, is_late=True, is_certain=False, age=age)
                 apply(self.act(binding, firing, read))
             if run is not None and not run.acted_us:
-                run.acted_us = self.scene.now_us
-                age = self.scene.age(binding.definition, self._newest_us(binding))
+                run.acted_us = self.context.now_us
+                age = self.context.age(binding.definition, self._newest_us(binding))
                 apply(self.act(binding, Firing(self._known_us(binding), age=age), read))
             if (heard_us := self._rearming_us(binding)) is not None:
                 apply(self.act(binding, Firing(heard_us, is_late=True, is_certain=False), read))
@@ -393,13 +393,13 @@ class StandIn:
         The rule would then report the same silence again.
         """
         second = binding.definition.second
-        if second is None or not second.silent or Feature.OLD_DATA.is_in(self.scene.protocol):
+        if second is None or not second.silent or Feature.OLD_DATA.is_in(self.context.protocol):
             return None
         heard, written = (
             [time_us for key, time_us in times_us.items() if is_read(key, second.silent)]
             for times_us in (self.heard_us, self._written_us)
         )
-        before_us = self.scene.now_us - second.duration_us
+        before_us = self.context.now_us - second.duration_us
         if not heard or max(self.created_us, *heard, *written) >= before_us:
             return None
         return max(heard) if self.wait_us(binding) == 0 else None
@@ -409,7 +409,7 @@ class StandIn:
         for binding in self.bindings:
             if (
                 binding.run_values is not None
-                and self._known_us(binding) >= self.scene.old_before_us
+                and self._known_us(binding) >= self.context.old_before_us
             ):
                 rule = binding.definition
                 if rule.kind is RuleKind.DERIVE or (
@@ -445,13 +445,13 @@ class StandIn:
     def holds(self, binding: Binding, leaves: Leaves) -> bool:
         """Returns whether the condition of a `when` is true of these values."""
         with suppress_codes(Code.RULE_TOO_COSTLY):
-            condition, scene = binding.definition.expression, self.scene
-            return holds(condition, self._resting(leaves), scene.now_us, scene.budget)
+            condition, context = binding.definition.expression, self.context
+            return holds(condition, self._resting(leaves), context.now_us, context.budget)
         return False
 
     def age(self, binding: Binding, before: Leaves) -> Age:
         """Returns the age of a firing at the beginning of a run that no `Watcher` has seen."""
-        if not old_data.minds_age(binding.definition, self.scene.protocol):
+        if not old_data.minds_age(binding.definition, self.context.protocol):
             return NEWS
         reading = self.support(binding, before, self.leaves, begins=True)
         return NEWS if reading is None else reading.age
@@ -460,16 +460,16 @@ class StandIn:
         self, binding: Binding, before: Leaves, leaves: Leaves, *, begins: bool
     ) -> Reading | None:
         """Returns the reading that bears a true condition out."""
-        rule, scene = binding.definition, self.scene
+        rule, context = binding.definition, self.context
         reading = partial(self._reading, rule, before, leaves)
-        readings = _Readings(self.reader(leaves), reading, binding, scene.member)
-        return find_support(rule, readings, scene.now_us, scene.budget, begins=begins)
+        readings = _Readings(self.reader(leaves), reading, binding, context.member)
+        return find_support(rule, readings, context.now_us, context.budget, begins=begins)
 
     def _reading(
         self, rule: Definition | None, before: Leaves, leaves: Leaves, path: str
     ) -> Reading | None:
         """Returns the reading at a path. In doubt it is recent, so that the rule commands."""
-        now_us = self.scene.now_us
+        now_us = self.context.now_us
         if path.startswith(RELATED):
             name, rest = related_path(path)
             if len(targets := self.targets[name]) != 1:
@@ -496,13 +496,13 @@ class StandIn:
         ]
 
     def _resting(self, leaves: Leaves) -> Read:
-        return at_rest(self.reader(leaves), self.scene.budget)
+        return at_rest(self.reader(leaves), self.context.budget)
 
     def _value(self, node: Node, read: Read, wait_us: int = 0) -> object:
         """Returns an expression's value, `HIDDEN`, or `MISSING` if it fails."""
         try:
             with suppress_codes(Code.RULE_TOO_COSTLY):
-                return self.scene.budget.evaluate(node, read, self.scene.now_us + wait_us)
+                return self.context.budget.evaluate(node, read, self.context.now_us + wait_us)
         except EvaluationError as error:
             return HIDDEN if error.reason == UNREADABLE else MISSING
         return MISSING
@@ -514,12 +514,12 @@ class StandIn:
 
     def _known_us(self, binding: Binding) -> int:
         """Returns how recent a rule's expression is: as the oldest new value that it reads."""
-        return min(self._times_us(binding.definition.expression.paths), default=self.scene.now_us)
+        return min(self._times_us(binding.definition.expression.paths), default=self.context.now_us)
 
     def _newest_us(self, binding: Binding) -> int:
         """Returns the time of the newest value that it reads; a silence is always recent."""
         times_us = self._times_us(binding.definition.expression.paths)
-        now_us = self.scene.now_us
+        now_us = self.context.now_us
         return now_us if is_silent(binding.definition) else max(times_us, default=now_us)
 
     def _times_us(self, paths: Sequence[str]) -> Iterator[int]:
@@ -546,20 +546,20 @@ class StandIn:
     def _trigger(self, binding: Binding, cause_us: int) -> None:
         second = binding.definition.second
         watch = binding.watch
-        scene = self.scene
+        context = self.context
         if second is None or not second.is_timed:
             return
         read = self._resting(self.leaves)
         truth = self._value(binding.definition.expression, read)
         if truth is not True and truth is not HIDDEN:
             watch.run = None
-        elif watch.run is None and scene.chain < _CHAIN_MAX:
-            watch.run = Run(cause_us, scene.now_us, scene.now_us)
-            scene.chain += 1
+        elif watch.run is None and context.chain < _CHAIN_MAX:
+            watch.run = Run(cause_us, context.now_us, context.now_us)
+            context.chain += 1
             age = self.age(binding, self.leaves) if truth is True else NEWS
             watch.debt = old_data.debt_of(age, binding.definition)
             apply(self.act(binding, Firing(cause_us, is_certain=truth is True, age=age), read))
-            scene.chain -= 1
+            context.chain -= 1
 
 
 def apply(effects: Iterable[Effect]) -> None:
@@ -572,13 +572,13 @@ def apply(effects: Iterable[Effect]) -> None:
         twin.follow(twin.change(leaves))
 
 
-def pass_deadlines(scene: Scene) -> None:
+def pass_deadlines(context: Context) -> None:
     """Fires the rules whose deadlines old samples have set, and those that follow from them."""
     for _ in range(_CHAIN_MAX):
-        deadlines = scene.deadlines
-        scene.deadlines = {}
+        deadlines = context.deadlines
+        context.deadlines = {}
         for deadline in deadlines.values():
-            scene.written = deadline.written
+            context.written = deadline.written
             deadline.twin.pass_deadline(deadline.binding, deadline.cause_us)
 
 

@@ -1,4 +1,4 @@
-"""Takes one transaction through a stand-in, whose `when` rules the ledger's own code decides."""
+"""Takes one transaction through a simulated twin. The ledger's own code decides `when` rules."""
 
 from collections import defaultdict
 from collections.abc import Sequence
@@ -11,7 +11,7 @@ from twinledger.client.plans.rehearsing.stand_in import (
     Firing,
     Leaf,
     Leaves,
-    StandIn,
+    SimulatedTwin,
     apply,
     changed,
     is_read,
@@ -31,9 +31,9 @@ from twinledger.core.twins.rules.support import Reading
 from twinledger.core.twins.rules.watching import Watcher
 
 
-def take(twin: StandIn, changes: Leaves, details: Sequence[Detail]) -> None:
+def take(twin: SimulatedTwin, changes: Leaves, details: Sequence[Detail]) -> None:
     """Takes a transaction's new properties and latest samples, and all of its samples."""
-    twin.scene.written, effects = twin.id, list[Effect]()
+    twin.context.written, effects = twin.id, list[Effect]()
     before = twin.change(changes)
     for detail in (detail for detail in details if detail.times_us):
         twin.heard_us[detail.name] = max(twin.heard_us.get(detail.name, 0), detail.times_us[-1])
@@ -53,7 +53,7 @@ def take(twin: StandIn, changes: Leaves, details: Sequence[Detail]) -> None:
 class _Turn:
     """One `when` after one transaction: the `Subject` of its `Watcher`."""
 
-    twin: StandIn
+    twin: SimulatedTwin
     binding: Binding
     before: Leaves
     details: Sequence[Detail]
@@ -70,15 +70,15 @@ class _Turn:
         if error is not None and error.reason == UNREADABLE:
             times_us = [detail.times_us[0] for detail in self.details if detail.times_us]
             newest_us = max([*self._changed_us(), *times_us])
-            age = twin.scene.age(self.binding.definition, newest_us)
+            age = twin.context.age(self.binding.definition, newest_us)
             firing = Firing(min(times_us or self._changed_us()), is_certain=False, age=age)
-            read = at_rest(twin.reader(twin.leaves), twin.scene.budget)
+            read = at_rest(twin.reader(twin.leaves), twin.context.budget)
             self.effects += twin.act(self.binding, firing, read)
         return self.effects
 
     def _changed_us(self) -> list[int]:
         paths = self.binding.definition.expression.paths
-        return self.twin.changed_us(paths, self.before) or [self.twin.scene.now_us]
+        return self.twin.changed_us(paths, self.before) or [self.twin.context.now_us]
 
     def _take_first(self) -> EvaluationError | None:
         twin = self.twin
@@ -87,7 +87,7 @@ class _Turn:
         read = twin.reader(twin.leaves)
         times_us = self._changed_us()
         try:
-            truth = is_true(rule.expression, read, twin.scene.now_us, twin.scene.budget)
+            truth = is_true(rule.expression, read, twin.context.now_us, twin.context.budget)
         except EvaluationError as error:
             return error
         begins = truth and not (twin.exists and twin.holds(self.binding, self.before))
@@ -106,7 +106,7 @@ class _Turn:
 
     def _take_second(self, second: Edition2Clauses) -> EvaluationError | None:
         twin = self.twin
-        scene = self.twin.scene
+        context = self.twin.context
         batches = defaultdict[str, list[Detail]](list)
         for detail in self.details:
             batches[detail.name].append(detail)
@@ -116,11 +116,11 @@ class _Turn:
             earlier = self.before.get(key, absent)
             arrivals[key] = Arrivals(listed, earlier.time_us, twin.leaves.get(key, absent).time_us)
             arrivals[key].latest = earlier.value
-        moments = Moments(twin.reader(twin.leaves), twin.reader(self.before), scene.budget)
+        moments = Moments(twin.reader(twin.leaves), twin.reader(self.before), context.budget)
         moments.add(second, arrivals)
         self.latest_us, self.is_corrected = moments.latest_us, moments.is_corrected
         rule = self.binding.definition
-        watcher = Watcher(rule, second, self, scene.now_us, scene.budget, scene.protocol)
+        watcher = Watcher(rule, second, self, context.now_us, context.budget, context.protocol)
         watcher.watch(moments)
         aged = zip(self.planned, watcher.ages, strict=True)
         self.planned = [(firing._replace(age=age), values) for (firing, values), age in aged]
@@ -131,7 +131,7 @@ class _Turn:
 
     def past(self) -> Read | None:
         twin = self.twin
-        return at_rest(twin.reader(self.before), twin.scene.budget) if twin.exists else None
+        return at_rest(twin.reader(self.before), twin.context.budget) if twin.exists else None
 
     def change_us(self) -> int | None:
         paths = self.binding.definition.expression.paths

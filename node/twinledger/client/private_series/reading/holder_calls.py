@@ -36,7 +36,7 @@ class HolderCalls:
         self,
         session: Session,
         reads: Reads,
-        seconds: float | None = None,
+        timeout_seconds: float | None = None,
         outage_seconds: float = math.inf,
         *,
         may_read_later: bool = False,
@@ -44,7 +44,7 @@ class HolderCalls:
         self._outage_seconds, self._may_read_later = outage_seconds, may_read_later
         self.session: Session = session
         self.reads: Reads = reads
-        self.seconds: float | None = seconds
+        self.seconds: float | None = timeout_seconds
         self._holders = Holders(session)
         self._failed: set[RemoteNode] = set()
 

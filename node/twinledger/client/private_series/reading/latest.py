@@ -36,10 +36,10 @@ _Hints = dict[str, tuple[pb.LatestOfSeries, LatestSample | None]]
 
 
 async def with_latest(
-    session: Session, reads: Reads, twin: Twin, seconds: float | None, *, is_past: bool
+    session: Session, reads: Reads, twin: Twin, timeout_seconds: float | None, *, is_past: bool
 ) -> Twin:
     """Returns a twin with its `private_latest`. A failure is returned with its series."""
-    calls = HolderCalls(session, reads, seconds, _OUTAGE_SECONDS)
+    calls = HolderCalls(session, reads, timeout_seconds, _OUTAGE_SECONDS)
     reading = _Reading(calls, twin, is_past)
     hints = _Hints()
     member = session.identity.member if session.identity else ""

@@ -6,7 +6,7 @@ from twinledger.client.internal.writing import (
     ClosingRequest,
     acceptance,
     closing,
-    declining,
+    prepare_decline,
     writer_of,
 )
 from twinledger.core.ledger.canonical import Timestamp
@@ -48,7 +48,7 @@ def decline(number: int, reason: str = "") -> Action:
     """Declines an approval for the actor's party."""
 
     async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
-        return [await declining(ledger.approvals, number, reason)]
+        return [await prepare_decline(ledger.approvals, number, reason)]
 
     async def trial(_ledger: Ledger) -> None:
         """It changes no twin."""

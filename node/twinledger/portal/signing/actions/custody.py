@@ -3,7 +3,12 @@
 from twinledger.client import Ledger, Operation
 from twinledger.client.internal.connection import session_of
 from twinledger.client.internal.reading import PlainReads
-from twinledger.client.internal.writing import HandOverRequest, handing_over, reporting, writer_of
+from twinledger.client.internal.writing import (
+    HandOverRequest,
+    prepare_hand_over,
+    prepare_report,
+    writer_of,
+)
 from twinledger.core.ledger.content.reference import FILE
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.names import IdentityName, member_of
@@ -18,7 +23,7 @@ def hand_over(identity: IdentityName, request: HandOverRequest, photo: str = "")
     """
 
     async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
-        _, changes = await handing_over(writer_of(ledger), request, (), None)
+        _, changes = await prepare_hand_over(writer_of(ledger), request, (), None)
         if photo:
             first = changes[0].hand_over
             first.photo, first.photo_version = photo, await _version(ledger, first.twin_id, photo)
@@ -42,6 +47,6 @@ def report(twin_id: str, reason: str, *, lost: bool, at: Time | None = None) -> 
     """Records that a twin's custodian has `lost` it, or else does not answer."""
 
     async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
-        return [await reporting(writer_of(ledger), twin_id, reason, lost=lost, at=at)]
+        return [await prepare_report(writer_of(ledger), twin_id, reason, lost=lost, at=at)]
 
     return Action(build)

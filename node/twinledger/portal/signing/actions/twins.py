@@ -27,8 +27,8 @@ from twinledger.client.internal.writing import (
     Wanted,
     from_message,
     has_private_series,
+    prepare_transfer,
     samples_by_series,
-    transferring,
     writer_of,
 )
 from twinledger.core.inputs.findings import Finding, Weight
@@ -318,7 +318,7 @@ def transfer(
 
     async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
         sale = escape_twin_id(twin_id), new_owner, None, expected_version
-        operation = await transferring(session_of(ledger), *sale, None)
+        operation = await prepare_transfer(session_of(ledger), *sale, None)
         operation.transfer_twin.keeps_custody = keep_custody
         return [operation]
 

@@ -21,7 +21,7 @@ from tests.support.execution.transactions import passing, proposing
 from tests.support.lengths import seeds
 from tests.support.reference.comparison import Both, append
 from twinledger.client import operations as op
-from twinledger.client.plans.consequences.rule_rights import lacking
+from twinledger.client.plans.consequences.rule_rights import missing_on_twin
 from twinledger.client.rule_text import InvalidRule, check_rule, parse_rule
 from twinledger.core.consortium.governance.changes import ReleaseSignOffs, RemoveMember
 from twinledger.core.consortium.identities import find_identity
@@ -256,7 +256,7 @@ def test_the_check_names_a_limit_that_one_side_could_still_change():
 def test_a_client_warns_of_a_granted_write_only_if_a_sign_off_stops_it(earlier, lacks):
     chain = after(earlier)
     access = load_access(chain.state, load_twin(chain.state, "pump"), chain.now_us)
-    missing = lacking("maker/rule@1", definition(CONTRACT), "pump", {}, lambda _: access)
+    missing = missing_on_twin("maker/rule@1", definition(CONTRACT), "pump", {}, lambda _: access)
     assert [(each.path, each.sign_off) for each in missing] == lacks
 
 
