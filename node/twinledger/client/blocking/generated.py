@@ -1463,7 +1463,7 @@ class SyncTypedTwins:
         allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Sequence[TransactionReceipt]:
-        """Records the samples of some series, each like `Pump.temperature([(now, 20.5)])`.
+        """Records the samples of several series, each like `Pump.temperature([(now, 20.5)])`.
 
         See `TypedTwins.record`.
         """
