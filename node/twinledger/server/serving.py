@@ -32,7 +32,7 @@ from twinledger.server.services.mirror_service import MirrorService
 from twinledger.server.services.operator_service import OperatorService
 from twinledger.server.services.peer_proofs import PeerProofs
 from twinledger.server.services.peer_service import ENTRIES, PeerService
-from twinledger.server.services.proving import Proving
+from twinledger.server.services.proving import ClaimProver
 from twinledger.server.services.segment_service import SegmentService
 from twinledger.server.services.twin_service import TwinService
 from twinledger.server.services.updates import Updates
@@ -268,7 +268,7 @@ def _client_services(resources: Resources, components: Components) -> list[Servi
             chain_id=chain_id,
             reads=components.reads,
             heads=components.heads,
-            proving=Proving(chain, components.heads, paths),
+            proving=ClaimProver(chain, components.heads, paths),
             readers=components.readers,
             series=SeriesReads(components.segments, components.readers),
         ),

@@ -30,7 +30,7 @@ from twinledger.server.calls.authentication import Authenticator, Caller
 from twinledger.server.calls.methods import Audience
 from twinledger.server.certifying.heads import Heads
 from twinledger.server.clock import Clock
-from twinledger.server.services.proving import Proving
+from twinledger.server.services.proving import ClaimProver
 from twinledger.server.storage.chain.proofs import ChainProofs
 from twinledger.server.storage.chain.store import ChainStore
 from twinledger.server.storage.log.store import LogStore
@@ -172,8 +172,8 @@ class Ledger(Chain):
         assert record is not None
         return Caller(authenticator, record, Audience.PER_CALLER)
 
-    def proving(self, certificate: Certificate | None = None) -> Proving:
+    def proving(self, certificate: Certificate | None = None) -> ClaimProver:
         store = self.stored.store
         heads = cast("Heads", SimpleNamespace(certificate=certificate or self.certificate))
         paths = ChangePaths(Book([], []), self.genesis.anchor, partial(find_endorsement, store))
-        return Proving(store, heads, paths)
+        return ClaimProver(store, heads, paths)

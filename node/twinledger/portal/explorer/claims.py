@@ -30,7 +30,7 @@ from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.explorer.vocabulary import PLAIN, Vocabulary
 
 
-class Checked(NamedTuple):
+class CheckedProof(NamedTuple):
     """A proof that passed every check, and the sentence that links it to the page's figure.
 
     Attributes:
@@ -41,7 +41,7 @@ class Checked(NamedTuple):
     remark: str = ""
     gap: str = ""
 
-    def with_own_gaps(self) -> "Checked":
+    def with_own_gaps(self) -> "CheckedProof":
         """Returns it with a `gap` if the proof itself is incomplete, whatever the page claims."""
         if self.gap or self.proof.proven.is_complete:
             return self
@@ -61,7 +61,7 @@ class Claim(NamedTuple):
 
     subject: str
     file_stem: str
-    check: Callable[[], Awaitable[Checked]]
+    check: Callable[[], Awaitable[CheckedProof]]
     stressed: str = ""
     limits: tuple[str, ...] = ()
 
@@ -71,12 +71,12 @@ def _by[**Arguments](
     prove: Callable[Concatenate[Mirror, str, Arguments], Awaitable[Proof | VerifiedResponse]],
     *args: Arguments.args,
     **kwargs: Arguments.kwargs,
-) -> Callable[[], Awaitable[Checked]]:
-    async def check() -> Checked:
+) -> Callable[[], Awaitable[CheckedProof]]:
+    async def check() -> CheckedProof:
         result = await prove(visit.mirror, visit.identity, *args, **kwargs)
         if isinstance(result, VerifiedResponse):
-            return Checked(result.proof, gap=result.gap)
-        return Checked(result)
+            return CheckedProof(result.proof, gap=result.gap)
+        return CheckedProof(result)
 
     return check
 
@@ -172,10 +172,12 @@ def of_approval(visit: Visit, approval: ApprovalDetail) -> Claim:
     """Returns the claim that an approval has its operations and answers."""
     number = approval.number
 
-    async def check() -> Checked:
+    async def check() -> CheckedProof:
         query = partial(approvals.get, number=number)
         now, proof = await proving.prove_approval(visit.mirror, visit.identity, number, query)
-        return Checked(proof, gap="" if now == approval else "the page as it is; load it again")
+        return CheckedProof(
+            proof, gap="" if now == approval else "the page as it is; load it again"
+        )
 
     limits = ("Whether it is outdated, and which rules would end.",) if not approval.closed else ()
     subject = f"Approval {number}, with its changes and answers."
@@ -203,17 +205,19 @@ def of_totals(visit: Visit, twin: RankedTwin, from_us: int, to_us: int) -> Claim
     name = words.key(twin.key)
     fetch = _by(visit, proving.prove_totals, twin.id, twin.key.partition("/")[2], from_us, to_us)
 
-    async def check() -> Checked:
+    async def check() -> CheckedProof:
         proof = (await fetch()).proof
         if lacking := proof.proven.claim.facts.get("gaps"):
-            return Checked(proof, lacking[0]["sentence"], "the figures of the whole period")
+            return CheckedProof(proof, lacking[0]["sentence"], "the figures of the whole period")
         if proof.proven.claim.facts["totals"]["corrections"] > twin.corrections:
             advice = "Load the page again: readings have been corrected since."
-            return Checked(proof, advice, "the page's figures, which lack a correction")
+            return CheckedProof(proof, advice, "the page's figures, which lack a correction")
         if proof.proven.claim.facts["totals"]["numbers"] > twin.count:
             advice = "Load the page again: readings may have arrived since."
-            return Checked(proof, advice, f"the page's figures, which count only {twin.count:,}")
-        return Checked(proof, _compare_totals(proof, twin, to_us - from_us))
+            return CheckedProof(
+                proof, advice, f"the page's figures, which count only {twin.count:,}"
+            )
+        return CheckedProof(proof, _compare_totals(proof, twin, to_us - from_us))
 
     subject = f"The {name} of {twin.id}, {words.period(from_us, to_us)}."
     limits = (*_units([twin.unit]), "Its rank: each other twin's figure has its own Verify.")
@@ -255,7 +259,7 @@ def of_reporter(visit: Visit, twin: RankedTwin) -> Claim:
     """Returns the claim of who reported the last of a twin's readings in a period."""
     name = words.key(twin.key)
 
-    async def check() -> Checked:
+    async def check() -> CheckedProof:
         last = await visit.ask(_last_reading, twin)
         checked = await of_value(visit, twin.id, last).check()
         if checked.gap:

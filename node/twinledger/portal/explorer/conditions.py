@@ -68,7 +68,7 @@ class Trigger(NamedTuple):
     duration_us: int = 0
 
 
-class Described(NamedTuple):
+class WordedCondition(NamedTuple):
     """A condition with its model's words. `triggers` has each rule's condition."""
 
     condition: TwinCondition
@@ -76,7 +76,7 @@ class Described(NamedTuple):
     triggers: Mapping[str, Trigger]
 
 
-def of_twins(view: View, twin_ids: Sequence[str]) -> dict[str, Described]:
+def of_twins(view: View, twin_ids: Sequence[str]) -> dict[str, WordedCondition]:
     """Returns the conditions of a page of twins."""
     result = {}
     for twin_id, condition in conditions.of_twins(view, twin_ids).items():
@@ -87,7 +87,7 @@ def of_twins(view: View, twin_ids: Sequence[str]) -> dict[str, Described]:
             for raised in (*alarms, condition.closed)
             if raised and raised.rule
         }
-        result[twin_id] = Described(condition, model, triggers)
+        result[twin_id] = WordedCondition(condition, model, triggers)
     return result
 
 
@@ -140,7 +140,7 @@ def _is_own(node: Node) -> bool:
     return node.name == "read" and node.content.startswith(("reported/", "desired/", "telemetry/"))
 
 
-def headline(twin: Described) -> str:
+def headline(twin: WordedCondition) -> str:
     """Returns a few words, such as `Quality: quarantined`, `Alarm: leak` or `Not watched`."""
     condition = twin.condition
     parts = [
@@ -194,7 +194,7 @@ def status(alarm: RaisedAlarm, without: str = "") -> str:
     return text and f" ({text})"
 
 
-def _alarm_cause(twin: Described, group: AlarmGroup) -> str:
+def _alarm_cause(twin: WordedCondition, group: AlarmGroup) -> str:
     alarm = group.current
     text = cause(alarm, twin.triggers.get(alarm.rule or "", Trigger()))
     present = twin.condition.leg and twin.condition.leg.member
@@ -203,7 +203,7 @@ def _alarm_cause(twin: Described, group: AlarmGroup) -> str:
     return text if group.count == 1 else f"{text} {group.count:,} such alarms are open."
 
 
-def causes(twin: Described, *, of_alarms: bool = True) -> Iterator[str]:
+def causes(twin: WordedCondition, *, of_alarms: bool = True) -> Iterator[str]:
     """Yields a sentence for each thing that needs attention, and one for a stale series."""
     condition = twin.condition
     yield from (_alarm_cause(twin, alarm) for alarm in condition.alarms if of_alarms)
@@ -223,7 +223,7 @@ def causes(twin: Described, *, of_alarms: bool = True) -> Iterator[str]:
         yield f"No reading of {twin.model.name(silence.key)}{source} {since}."
 
 
-def holder(twin: Described) -> str:
+def holder(twin: WordedCondition) -> str:
     """Returns who has the thing and since when, and its owner if that is another."""
     leg, owner = twin.condition.leg, twin.condition.owner
     since = f", since {words.moment(leg.from_us)}" if leg and leg.from_us is not None else ""
@@ -232,7 +232,7 @@ def holder(twin: Described) -> str:
     return f"Now with {leg.member}{since}. Owner: {owner}."
 
 
-def next_step(twin: Described) -> str:
+def next_step(twin: WordedCondition) -> str:
     """Returns what somebody should do about a troubled twin; nothing for any other."""
     condition = twin.condition
     member = condition.leg.member if condition.leg else condition.owner
@@ -246,17 +246,17 @@ def next_step(twin: Described) -> str:
     return f"inspect it; if it is in order, {' and '.join(steps)}." if steps else ""
 
 
-def _state(twin: Described) -> str:
+def _state(twin: WordedCondition) -> str:
     return "trouble" if twin.condition.is_troubled else twin.condition.calm.name.lower()
 
 
-def mark(twin: Described) -> Tag:
+def mark(twin: WordedCondition) -> Tag:
     """Adds the headline with an icon, which differs for each state. Its tooltip says more."""
     title = " ".join(causes(twin)) or _CALM[twin.condition.calm].explanation
     return Tag("span", "state", headline(twin), data_state=_state(twin), title=title)
 
 
-def entry(twin: Described) -> None:
+def entry(twin: WordedCondition) -> None:
     """Adds a troubled twin to a list."""
     twin_id = twin.condition.twin_id
     with elements.line(classes="entry troubled"):
@@ -273,7 +273,7 @@ def entry(twin: Described) -> None:
         elements.link(label, address, "button", aria_label=f"{label}: {twin_id}")
 
 
-def banner(twin: Described) -> None:
+def banner(twin: WordedCondition) -> None:
     """Adds the top of a twin's page. The caller adds its open alarms."""
     calm = twin.condition.calm
     Tag("h2", "state", headline(twin), data_state=_state(twin))

@@ -277,7 +277,7 @@ def catching_up(progress: Progress) -> str:
 
 def _refusal(visit: Visit, error: LedgerError) -> None:
     if error.code is Code.MIRROR_NOT_READY:
-        _copying(visit)
+        _add_copy_progress(visit)
         return
     match status_of(error):
         case HTTPStatus.NOT_FOUND:
@@ -299,7 +299,7 @@ def _refusal(visit: Visit, error: LedgerError) -> None:
         elements.note(error.code)
 
 
-def _copying(visit: Visit) -> None:
+def _add_copy_progress(visit: Visit) -> None:
     heading("The mirror is copying the ledger", "This page opens by itself when that is done.")
     with elements.card():
         status = Tag("div", "empty", role="status")

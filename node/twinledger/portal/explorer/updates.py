@@ -80,12 +80,12 @@ class Update(NamedTuple):
         return max((readings.latest_us for readings in self.readings), default=stated_us)
 
 
-def described(view: View, entries: Iterable[HistoryEntry]) -> list[Update]:
+def describe_all(view: View, entries: Iterable[HistoryEntry]) -> list[Update]:
     """Returns updates with all that a list shows of them, but for private values."""
-    return [_described(view, entry) for entry in entries]
+    return [_describe(view, entry) for entry in entries]
 
 
-def _described(view: View, entry: HistoryEntry) -> Update:
+def _describe(view: View, entry: HistoryEntry) -> Update:
     update, operation = entry.update, entry.update.operation
     readings = _readings(update)
     named = [update.twin_id, operation.relate.target_id, operation.unrelate.target_id]
@@ -134,7 +134,11 @@ def _readings(update: TwinUpdate) -> tuple[Readings, ...]:
 
 def _summary(key: str, samples: list[tuple[int, CanonicalValue]]) -> Readings:
     samples.sort(key=itemgetter(0))
-    numbers = [x for _, x in samples if isinstance(x, int | float) and not isinstance(x, bool)]
+    numbers = [
+        value
+        for _, value in samples
+        if isinstance(value, int | float) and not isinstance(value, bool)
+    ]
     extremes = (min(numbers), max(numbers)) if numbers else None
     first_us, _ = samples[0]
     last_us, last_value = samples[-1]

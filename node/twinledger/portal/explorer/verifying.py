@@ -8,7 +8,7 @@ from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.proofs.wording.phrases import without_escapes
 from twinledger.mirror.past import jobs
 from twinledger.portal.explorer import elements
-from twinledger.portal.explorer.claims import Checked, Claim
+from twinledger.portal.explorer.claims import CheckedProof, Claim
 from twinledger.portal.explorer.dialogs import Dialog
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.visit import Visit
@@ -80,7 +80,7 @@ def _failure(claim: Claim, error: LedgerError) -> None:
             elements.problem(error)
 
 
-def _proven(visit: Visit, claim: Claim, checked: Checked) -> None:
+def _proven(visit: Visit, claim: Claim, checked: CheckedProof) -> None:
     proven = checked.proof.proven
     checked = checked.with_own_gaps()
     Tag("h2", *(("attention", "Proven in part") if checked.gap else ("name", "Proven")))

@@ -112,7 +112,9 @@ class Vocabulary:
         if len(content) == _COORDINATES and on_globe(content):
             return ""
         labels = self.fields(key)
-        if any(name not in labels or isinstance(x, list | dict) for name, x in content.items()):
+        if any(
+            name not in labels or isinstance(inner, list | dict) for name, inner in content.items()
+        ):
             return ""
         texts = (
             f"{label or name} {write(f'{key}/{name}', content[name])}"

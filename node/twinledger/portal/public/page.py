@@ -76,7 +76,7 @@ def _element(tag: str, /, *children: str | None, **attributes: str | None) -> _H
     return _Html(f"<{name}{start}>" + ("" if name == "input" else f"{inner}</{name}>"))
 
 
-def _whole(title: str, *body: _Html | None, end: str = "") -> str:
+def _html_document(title: str, *body: _Html | None, end: str = "") -> str:
     return (
         '<!doctype html><html lang="en"><meta charset="utf-8">'
         '<meta name="viewport" content="width=device-width,initial-scale=1">'
@@ -89,7 +89,9 @@ def _whole(title: str, *body: _Html | None, end: str = "") -> str:
 
 def notice(heading: str, advice: str) -> str:
     """Returns a page that says why there is no product to show."""
-    return _whole(heading, _element("header", _element("h1", heading), _element("p", advice)))
+    return _html_document(
+        heading, _element("header", _element("h1", heading), _element("p", advice))
+    )
 
 
 def render(edition: Edition, languages: tuple[str, ...]) -> str:
@@ -105,7 +107,7 @@ def render(edition: Edition, languages: tuple[str, ...]) -> str:
     marks = "Possibly out of date: " if edition.is_stale else ""
     if is_troubled:
         marks += "Needs attention: "
-    return _whole(
+    return _html_document(
         marks + words.headline(),
         _staleness(edition),
         own,
@@ -130,7 +132,7 @@ def render_blank(blank: Blank) -> str:
         "footer.note",
         "Is it yours? An admin of your company chooses what this page shows.",
     )
-    return _whole(name, header, _take_over(blank.twin_id), footer, end=_script(_TAKE_OVER))
+    return _html_document(name, header, _take_over(blank.twin_id), footer, end=_script(_TAKE_OVER))
 
 
 def _script(source: str) -> _Html:
@@ -202,7 +204,7 @@ def _condition(edition: Edition, words: Words, *, is_troubled: bool) -> _Html:
     parts = [
         public_part.twin
         for public_part in edition.content.parts
-        if any(x.is_trouble for x in public_part.twin.values)
+        if any(value.is_trouble for value in public_part.twin.values)
     ]
     for part in parts[:_TROUBLED_PARTS_MAX]:
         of_part = Words(part, words.languages)

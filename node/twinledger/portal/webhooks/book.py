@@ -210,7 +210,7 @@ class Book:
         """Carries out the operator's orders, and returns whether there were any."""
         before = self.cursor
         try:
-            for path, order in orders.waiting(self._path.parent, self._name).items():
+            for path, order in orders.read_pending(self._path.parent, self._name).items():
                 with errors_naming(path):
                     path.unlink()
                 _logger.info("webhook %s is told to %s", self._name, order.action)

@@ -293,9 +293,9 @@ def _of_updates(
             position = Position(height, index, update.operation_index + 1)
             alarm = partial(_Event, position, subject=_subject(update), twins=[update.twin_id])
             if update.kind == "raise_event":
-                yield alarm("alarm.raised", partial(_raised, hook, update))
+                yield alarm("alarm.raised", partial(_alarm_raised_data, hook, update))
             elif update.kind == "close_alarm":
-                yield alarm("alarm.closed", partial(_closed, hook, update))
+                yield alarm("alarm.closed", partial(_alarm_closed_data, hook, update))
 
 
 def _in_pieces(end: Position, updates: Sequence[TwinUpdate], span: Span) -> Iterator[_Event]:
@@ -346,13 +346,13 @@ def _updates(updates: list[TwinUpdate], _view: View) -> Any:
     return {"cursor": updates[0].cursor, "updates": updates}
 
 
-def _raised(hook: Hook, update: TwinUpdate, view: View) -> Any:
+def _alarm_raised_data(hook: Hook, update: TwinUpdate, view: View) -> Any:
     if not (hook.has_firings or plain_alarms.is_plain(view, update.twin_id, update.version)):
         return None  # `alarm_states` tells of the alarm of which it is a part
     return alarms.get(view, update.twin_id, update.version)
 
 
-def _closed(hook: Hook, update: TwinUpdate, view: View) -> Any:
+def _alarm_closed_data(hook: Hook, update: TwinUpdate, view: View) -> Any:
     closing = update.operation.close_alarm
     key = update.twin_id, closing.name, update.version
     if Kind.ALARMS not in hook.entry.events and not plain_alarms.closes_any(view, *key):
@@ -455,7 +455,7 @@ def _notices(view: View, losses: Sequence[tuple[Cursor, Loss]], span: Span) -> I
         start = Position(at.height, at.index, 0, -1)
         yield _Event(
             *(Position(at.height, at.index, _NOTICE), "events.skipped"),
-            partial(_skipped, at.height),
+            partial(_skipped_heights_data, at.height),
             {},
             start=max(start, span.debt.start) if span.debt else start,
             variant=f" through {view.height}",
@@ -463,7 +463,7 @@ def _notices(view: View, losses: Sequence[tuple[Cursor, Loss]], span: Span) -> I
         )
 
 
-def _skipped(height: int, view: View) -> Any:
+def _skipped_heights_data(height: int, view: View) -> Any:
     return {"from_height": height, "through_height": view.height}
 
 

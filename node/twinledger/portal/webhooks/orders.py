@@ -38,7 +38,7 @@ def give(folder: Path, name: str, order: Order) -> None:
         durable.create(path, b"")
 
 
-def waiting(folder: Path, name: str) -> dict[Path, Order]:
+def read_pending(folder: Path, name: str) -> dict[Path, Order]:
     """Returns a webhook's orders by their files, or raises CONFIG_INVALID."""
     form = re.compile(rf"{name}\.({'|'.join(Action)})\.([0-9]+)-([0-9]+)")
     files = []

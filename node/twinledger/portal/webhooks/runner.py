@@ -197,17 +197,17 @@ class Runner(ABC):
             ]
         )
 
-    async def _pause(self, seconds: float | None) -> None:
+    async def _pause(self, pause_s: float | None) -> None:
         self._save_if_due()
-        if seconds is not None:
-            if seconds > SAVE_S:
+        if pause_s is not None:
+            if pause_s > SAVE_S:
                 self._save()
-            while seconds > SAVE_S:
+            while pause_s > SAVE_S:
                 await self._mirror.sleep(SAVE_S)
-                seconds -= SAVE_S
+                pause_s -= SAVE_S
                 if self._loaded is not None and self._loaded.follow_orders():
                     return
-            await self._mirror.sleep(seconds)
+            await self._mirror.sleep(pause_s)
             return
         # It also looks without a new block, to notice a recovery or a revocation.
         for _ in range(round((_ALARMS_S if self.hook.has_alarms else SAVE_S) / _POLL_S)):

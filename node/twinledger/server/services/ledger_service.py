@@ -35,7 +35,7 @@ from twinledger.server.segments.reading.source import ReadableFiles, SeriesReads
 from twinledger.server.services.outcomes import Outcomes, Result
 from twinledger.server.services.path_checks import check_paths
 from twinledger.server.services.private_names import find_private_names
-from twinledger.server.services.proving import Proving
+from twinledger.server.services.proving import ClaimProver
 from twinledger.server.services.rendering import block_message, render_status
 from twinledger.server.services.simulating import simulate
 from twinledger.server.storage.chain.past import height_at
@@ -65,7 +65,7 @@ class LedgerService:
     chain_id: bytes
     reads: ReadHeights
     heads: Heads
-    proving: Proving
+    proving: ClaimProver
     readers: ReaderThreads
     series: SeriesReads | None = None
 

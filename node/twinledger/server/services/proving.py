@@ -52,7 +52,7 @@ class ProvenSnapshot(ChainProofs):
 
 
 @dataclass(frozen=True, slots=True)
-class Proving:
+class ClaimProver:
     """Proves claims under certified heads. May be used from any thread."""
 
     chain: ChainStore

@@ -20,7 +20,7 @@ from twinledger.mirror.cases.assembling import make_case
 from twinledger.mirror.cases.request import CaseRequest
 from twinledger.mirror.following.private_samples import PrivateSamples
 from twinledger.mirror.proofs import proving
-from twinledger.portal.explorer.claims import Checked
+from twinledger.portal.explorer.claims import CheckedProof
 from twinledger.system.rpc import cancel_and_wait
 
 NURSE, DOCTOR, GUEST = "utility/nurse", "utility/doctor", "utility/guest"
@@ -82,7 +82,10 @@ def test_evidence_has_a_private_series_only_for_its_readers_and_its_period(ward:
     whole, part, none = map(case, ("utility/admin", DOCTOR, GUEST))
     assert [values_in(each.proof) for each in (whole, part, none)] == [[EARLY, LATE], [LATE], []]
     assert (whole.proof.proven.is_complete, part.proof.proven.is_complete) == (True, False)
-    assert [bool(Checked(it.proof).with_own_gaps().gap) for it in (whole, part)] == [False, True]
+    assert [bool(CheckedProof(it.proof).with_own_gaps().gap) for it in (whole, part)] == [
+        False,
+        True,
+    ]
     assert "exactly 3 samples" in str(whole.proof.proven.summary)
     assert "PRIVATE series pulse" in str(whole.notes.discloses)
     assert "The series pulse: private." in str(none.notes.left_out)

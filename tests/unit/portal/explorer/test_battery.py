@@ -106,7 +106,7 @@ def rows(
             fleet, history.timeline, twin_id, until_us=until_us, limit=2, after=after, by=by
         ).page
         entries, after = [*entries, *page.items], page.next
-    return ask(fleet, updates.described, entries[::-1], by=by)
+    return ask(fleet, updates.describe_all, entries[::-1], by=by)
 
 
 def parts(listed: list[updates.Update]) -> list[str]:
@@ -150,7 +150,7 @@ def test_an_old_sample_does_not_hide_in_a_batch_with_a_current_one(database_url:
         mirrored.run(op.create_twin("a"))
         now_us = rows(mirrored, "a")[0].time_us
         mirrored.run(op.record("a", {"x": [(now_us - 40 * DAY_US, 65.0), (now_us, 90.0)]}))
-        created, batch = map(sentences.recording, rows(mirrored, "a"))
+        created, batch = map(sentences.recording_time_text, rows(mirrored, "a"))
         assert (created, batch.partition(" (")[2]) == ("", "up to 40 days later)")
 
 
@@ -216,10 +216,10 @@ def test_a_value_keeps_its_unit_when_its_twin_migrates(fleet: Mirrored):
 
 
 def test_the_page_of_a_model_has_its_relatives_and_counts_only_visible_twins(fleet: Mirrored):
-    page = ask(fleet, models.described, PACK)
+    page = ask(fleet, models.describe_model, PACK)
     assert page.relatives == {"Extends": [], "Extended by": [TRUCK], "Other versions": [PACK_2]}
     assert (page.names[PACK_2], page.own_twins, page.family_twins) == ("Battery pack", 2, 3)
-    assert ask(fleet, models.described, PACK, by=GUEST).family_twins == 2
+    assert ask(fleet, models.describe_model, PACK, by=GUEST).family_twins == 2
 
 
 def test_a_retired_twin_supplies_nothing_from_its_retirement_on(fleet: Mirrored):

@@ -437,7 +437,7 @@ def test_the_commands_refuse_what_they_do_not_know_and_order_nothing(listed):
         result = invoke("mirror", "webhook", *arguments, "--dir", listed.folder)
         assert (result.exit_code != 0, text in result.output) == (True, True)
     assert "--dir" in invoke("mirror", "webhook", "list", "--dir", listed.folder / "other").output
-    assert orders.waiting(listed.folder / "webhooks", "erp") == {}
+    assert orders.read_pending(listed.folder / "webhooks", "erp") == {}
     advice = User().fail(
         "no entry", "mirror", "webhook", "resend", "erp", 7, "--dir", listed.folder
     )

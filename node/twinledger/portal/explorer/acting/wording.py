@@ -65,7 +65,7 @@ def vocabularies(view: View, operations: Sequence[Operation]) -> Vocabularies:
     return result
 
 
-def whole(model: Vocabulary, key: str, content: CanonicalValue) -> str:
+def exact_text(model: Vocabulary, key: str, content: CanonicalValue) -> str:
     """Returns a value with its unit or its name, of which nothing is rounded or left out."""
     if isinstance(content, list | dict | bytes):
         return json.dumps(value_to_json(content), ensure_ascii=False)
@@ -86,7 +86,7 @@ def rows_of(operation: Operation, models: Vocabularies, within: str = "") -> Ite
         yield Row(f"{capital(describe(operation, done=False, plain=True))}.")
         return
     if kind == "ask_approval":
-        yield from _asking(operation, models, within)
+        yield from _approval_request_rows(operation, models, within)
         return
     message = getattr(operation, kind)
     twin_id = getattr(message, "twin_id", "") or getattr(message, "source_id", "")
@@ -169,7 +169,9 @@ def rows_with_present(
     return [*islice(rows(), limit)]
 
 
-def _asking(operation: Operation, models: Vocabularies, within: str) -> Iterator[Row]:
+def _approval_request_rows(
+    operation: Operation, models: Vocabularies, within: str
+) -> Iterator[Row]:
     asked = operation.ask_approval
     names = [say("party", party) for party in asked.parties]
     parties = phrases.listing(names)
@@ -200,7 +202,7 @@ def _values(kind: str, message: Any, model: Vocabulary) -> Iterator[Row]:
         )
     elif kind in ("send_command", "raise_event") and message.HasField("value"):
         value = from_message(message.value)
-        exact = whole(PLAIN, "", value)
+        exact = exact_text(PLAIN, "", value)
         named = model.argument(message.name, value)
         is_plain = named in (exact, value) or not words.is_number(value)
         yield Row(model.name(message.name), exact if is_plain else f"{named} ({exact})")
@@ -209,7 +211,7 @@ def _values(kind: str, message: Any, model: Vocabulary) -> Iterator[Row]:
         if text := getattr(message, field_name):
             yield Row(label, f"“{text}”")
     elif kind == "relate" and message.HasField("properties"):
-        properties = whole(PLAIN, "", from_message(message.properties))
+        properties = exact_text(PLAIN, "", from_message(message.properties))
         yield Row(model.relationship(message.name), properties)
 
 
@@ -218,14 +220,14 @@ def _change(model: Vocabulary, change: Change) -> Row:
     how = change.WhichOneof("change")
     if how not in ("set", "increment"):
         return Row(model.name(key), "removed")
-    text = whole(model, key, from_message(getattr(change, how)))
+    text = exact_text(model, key, from_message(getattr(change, how)))
     return Row(model.name(key), text if how == "set" else f"plus {text}")
 
 
 def _sample(model: Vocabulary, series: str, time_us: int, value: CanonicalValue) -> Row:
     key = f"telemetry/{series}"
     return Row(
-        f"{model.name(key)}, {words.moment(time_us, seconds=True)}", whole(model, key, value)
+        f"{model.name(key)}, {words.moment(time_us, seconds=True)}", exact_text(model, key, value)
     )
 
 
@@ -266,7 +268,7 @@ def _difference(difference: Difference, model: Vocabulary) -> tuple[str, str]:
         after = after.get("value")
     label = model.name(key) if path else key
     old, new = (
-        whole(model, key, state_value) if path else words.value(state_value)
+        exact_text(model, key, state_value) if path else words.value(state_value)
         for state_value in (before, after)
     )
     if difference.kind is DifferenceKind.REMOVED:

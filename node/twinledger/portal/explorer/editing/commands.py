@@ -59,9 +59,9 @@ def _form(visit: Visit, twin_id: str, model: Vocabulary, name: str) -> None:
     async def submit(fields: forms.Fields) -> None:
         value = request.read(fields) if request else ABSENT
         if shape and value is ABSENT:
-            raise inputs.missing(f"enter “{shape.label}”")
+            raise inputs.incomplete_form(f"enter “{shape.label}”")
         if (wait := fields.get("wait", "")) not in _WAITS:
-            raise inputs.missing("choose how long the device has")
+            raise inputs.incomplete_form("choose how long the device has")
         sent = name or escape_path(fields.get("name", "").strip())
         content = None if value is ABSENT else value
         action = actions.command(twin_id, sent, content, within_seconds=int(wait))

@@ -77,7 +77,7 @@ def _form(visit: Visit, model: Vocabulary) -> None:
 
     async def submit(fields: forms.Fields) -> None:
         if not (name := fields.get("name", "").strip()):
-            raise inputs.missing("enter a name")
+            raise inputs.incomplete_form("enter a name")
         twin_id = escape_twin_id(name)
         label = fields.get("label", "").strip()
         read = {path: entry.read(fields) for path, entry in entries.items()}

@@ -59,7 +59,7 @@ async def open_form(visit: Visit, twin_id: str, giver: str) -> None:
 
     async def submit(fields: forms.Fields) -> None:
         if (receiver := fields.get("member", "")) not in members:
-            raise inputs.missing("choose who takes it")
+            raise inputs.incomplete_form("choose who takes it")
         note = forms.one_line(fields.get("reason", ""))
         with_parts = fields.get("parts") == "with"
         request = HandOverRequest(
@@ -130,7 +130,7 @@ def open_report(visit: Visit, twin_id: str, custodian: str) -> None:
         fault = fields.get("fault")
         reason = forms.one_line(fields.get("reason", ""))
         if not (fault and fault in faults and reason):
-            raise inputs.missing("choose what happened, and give a reason")
+            raise inputs.incomplete_form("choose what happened, and give a reason")
         action = custody.report(twin_id, reason, lost=fault == "lost", at=_time(time, fields))
         await confirm(visit, f"Report that {faults[fault]}?", action, verb="Report it")
 

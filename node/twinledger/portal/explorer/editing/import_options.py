@@ -155,7 +155,7 @@ def texts_of(options: Options) -> dict[str, str]:
     }
 
 
-def mentioned(message: str) -> list[str]:
+def options_named_in(message: str) -> list[str]:
     """Returns the options that a message names."""
     return [match[2].replace("-", "_") for match in _MENTION.finditer(message)]
 

@@ -176,7 +176,7 @@ class _ImportPage:
             self._draw_options(texts, [], inquiry)
             return
         self._draw_options(
-            texts, [*advised_options(error), *import_options.mentioned(error.detail)]
+            texts, [*advised_options(error), *import_options.options_named_in(error.detail)]
         )
         with self._outcome.clear():
             _problem(error)
@@ -198,7 +198,7 @@ class _ImportPage:
             file = await self._file.read()
             saved = await self._mapping.read()
             if file is None:
-                raise inputs.missing("choose a file")
+                raise inputs.incomplete_form("choose a file")
             if file is not self._last_file:
                 self._last_file = file
                 self._open = ()

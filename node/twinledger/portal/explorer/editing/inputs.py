@@ -122,6 +122,6 @@ class ValueInput:
         add(self._entry)
 
 
-def missing(what: str) -> LedgerError:
+def incomplete_form(what: str) -> LedgerError:
     """Returns the error of a form that lacks something."""
     return LedgerError(Code.FORM_INCOMPLETE, what)

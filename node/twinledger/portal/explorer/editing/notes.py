@@ -37,7 +37,10 @@ def kind_of(path: str) -> str:
 
 def reader_names(readers: Sequence[str]) -> str:
     """Returns readers for a sentence, such as `clinic/nurse and insurer`."""
-    names = [x[7:] if re.fullmatch("member:[^:]+", x) else say("subject", x) for x in readers]
+    names = [
+        reader[7:] if re.fullmatch("member:[^:]+", reader) else say("subject", reader)
+        for reader in readers
+    ]
     return "all members" if EVERY_MEMBER in readers else listing(names)
 
 
@@ -97,7 +100,7 @@ class NoteFields:
         if len(text) > CHARACTERS_MAX:
             raise LedgerError(Code.TOO_LARGE, f"a note has at most {CHARACTERS_MAX:,} characters")
         if (readers := self._audiences.get(fields.get("readers", ""))) is None:
-            raise inputs.missing("choose who can read it")
+            raise inputs.incomplete_form("choose who can read it")
         photo = await self.photo.read()
         return Note(text, photo, readers, _files(text, photo))
 
@@ -108,7 +111,7 @@ async def open_form(visit: Visit, twin_id: str) -> None:
     async def submit(fields: forms.Fields) -> None:
         note = await entered.read(fields)
         if not note.files:
-            raise inputs.missing("write a note, or choose a photo")
+            raise inputs.incomplete_form("write a note, or choose a photo")
         action = actions.attach_all(twin_id, note.files, readers=note.readers)
         finish, details = entered.photo.finish, note.add_details
         await confirm(visit, f"{title}?", action, verb="Add", then=finish, details=details)
@@ -127,7 +130,7 @@ def _files(text: str, photo: Upload | None) -> list[actions.File]:
     if photo:
         family, _, subtype = photo.media_type.partition("/")
         if family != "image" or not photo.content:
-            raise inputs.missing(f"choose a photo; {photo.name} is none")
+            raise inputs.incomplete_form(f"choose a photo; {photo.name} is none")
         suffix = "jpg" if subtype == "jpeg" else re.split("[^a-z0-9]", subtype)[0][:8]
         files.append(actions.File(f"photo-{stem}.{suffix}", photo.media_type, photo.content))
     return files

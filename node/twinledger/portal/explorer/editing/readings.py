@@ -100,9 +100,9 @@ async def _open_form(
         is_withdrawn = "withdraw" in fields
         value = None if is_withdrawn else entry.read(fields, sample.value)
         if value is ABSENT:
-            raise inputs.missing("enter the right value, or withdraw the reading")
+            raise inputs.incomplete_form("enter the right value, or withdraw the reading")
         if not (reason := forms.one_line(fields.get("reason", ""))):
-            raise inputs.missing("give a reason")
+            raise inputs.incomplete_form("give a reason")
         _, _, series = key.partition("/")
         action = actions.correct(
             twin_id,

@@ -41,7 +41,9 @@ def on_twin(view: View, twin_id: str) -> Rights:
     paths = {"", *(path for effect in Effect for path in access.policy.paths_with(effect))}
     return Rights(
         {
-            path: Permission(sum(x for x in usable if access.decide(view.reader, x, path).allowed))
+            path: Permission(
+                sum(right for right in usable if access.decide(view.reader, right, path).allowed)
+            )
             for path in paths
         }
     )

@@ -102,7 +102,7 @@ class Shapes:
         if part is None or not (quantity := part.quantity_at(keys)).schema.WhichOneof("kind"):
             return None
         shape = replace(self._of_quantity(part.model, quantity, self._model.name(key)), path=path)
-        return shape if keys else _described(shape, part.content.labels)
+        return shape if keys else _with_description(shape, part.content.labels)
 
     def of_request(self, command: describing.Part) -> Shape | None:
         """Returns the shape of a command's value; None if it takes none."""
@@ -111,7 +111,7 @@ class Shapes:
             return None
         label = describing.plain_label(request.labels.display_name) or request.name
         shape = self._of_quantity(command.model, request.quantity, label)
-        return _described(replace(shape, path=command.path), request.labels)
+        return _with_description(replace(shape, path=command.path), request.labels)
 
     def of_value(self, value: CanonicalValue, label: str) -> Shape:
         """Returns the shape that keeps the types in a value without a model."""
@@ -141,7 +141,7 @@ class Shapes:
             for object_field in fields:
                 name = describing.plain_label(object_field.labels.display_name) or object_field.name
                 shape = self._of_quantity(model, object_field.quantity, name)
-                shapes[object_field.name] = _described(shape, object_field.labels)
+                shapes[object_field.name] = _with_description(shape, object_field.labels)
             return Shape("object", label, fields=shapes)
         kind = {"array": "a list", "enum": "a value"}.get(schema.WhichOneof("kind") or "", "a map")
         example = json.dumps(_example(model, schema, _EXAMPLE_DEPTH), ensure_ascii=False)
@@ -176,7 +176,7 @@ def description_of(labels: Labels) -> str:
     return describing.label(labels.description)[1:-1]
 
 
-def _described(shape: Shape, labels: Labels) -> Shape:
+def _with_description(shape: Shape, labels: Labels) -> Shape:
     return replace(shape, description=description_of(labels))
 
 

@@ -69,7 +69,7 @@ async def _open_transfer(visit: Visit, twin_id: str) -> None:
         member = fields.get("member", "")
         reason = forms.one_line(fields.get("reason", ""))
         if member not in members or not reason:
-            raise inputs.missing("choose the new owner, and give a reason")
+            raise inputs.incomplete_form("choose the new owner, and give a reason")
         sale = transfer(twin_id, member, keep_custody=fields.get("thing") == "stays")
         action = ask_approval(sale, reason)
         await confirm(

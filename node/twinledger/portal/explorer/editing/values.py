@@ -42,7 +42,7 @@ _SECTIONS: Final = {
 }
 
 
-class Stored(NamedTuple):
+class StoredValue(NamedTuple):
     """A key as the mirror has it.
 
     Attributes:
@@ -56,7 +56,7 @@ class Stored(NamedTuple):
     mark: frozenset[object]
 
 
-_NOTHING: Final = Stored(ABSENT, None, frozenset())
+_NOTHING: Final = StoredValue(ABSENT, None, frozenset())
 
 
 def _load(view: View, twin_id: str) -> tuple[TwinDetail, Vocabulary, rights.Rights]:
@@ -71,21 +71,21 @@ def _mark(twin: TwinDetail, key: str) -> frozenset[object]:
     return actions.mark_of(key, {held.key: held.value for held in twin.properties}, twin.contents)
 
 
-async def _stored(visit: Visit, twin: TwinDetail, key: str) -> Stored:
+async def _read_stored_value(visit: Visit, twin: TwinDetail, key: str) -> StoredValue:
     public = {held.key: held.value for held in twin.properties}
     mark = _mark(twin, key)
     private = next((content for content in twin.contents if content.path == key), None)
     if private is None or (private.erased and key in public):
-        return Stored(public.get(key, ABSENT), None, mark)
+        return StoredValue(public.get(key, ABSENT), None, mark)
     (opened,) = await contents.open_all(visit.mirror, visit.identity, [private])
-    return Stored(ABSENT if opened.refusal else opened.value, private, mark)
+    return StoredValue(ABSENT if opened.refusal else opened.value, private, mark)
 
 
 async def open_change(visit: Visit, twin_id: str, key: str) -> None:
     """Opens the form for a property that the twin has."""
     with forms.dialog(visit, f"Change a value of {twin_id}"):
         twin, model, _ = await visit.ask(_load, twin_id)
-        _ValueForm(visit, twin, model, key, await _stored(visit, twin, key), {})
+        _ValueForm(visit, twin, model, key, await _read_stored_value(visit, twin, key), {})
 
 
 async def open_addition(visit: Visit, twin_id: str) -> None:
@@ -108,7 +108,9 @@ async def open_addition(visit: Visit, twin_id: str) -> None:
         }
         if not model.parts:
             allows = partial(allowed.allow_some, Permission.WRITE)
-            sections = {key: f"{x} with a new name" for key, x in _SECTIONS.items() if allows(key)}
+            sections = {
+                key: f"{label} with a new name" for key, label in _SECTIONS.items() if allows(key)
+            }
             options = options | sections if twin.private_series else sections | options
         if options:
             inputs.chooser("Value", options, next(iter(options)), draw)
@@ -167,7 +169,7 @@ class _ValueForm:
         twin: TwinDetail,
         model: Vocabulary,
         key: str,
-        stored: Stored,
+        stored: StoredValue,
         audiences: Mapping[str, Privacy],
     ) -> None:
         self._visit = visit
@@ -231,7 +233,7 @@ class _ValueForm:
         value = self._input.read(fields, self._seen.get(key, _NOTHING).value)
         if value is ABSENT:
             other = "enter another value" + ("" if self._drawn.private else ", or remove this one")
-            raise inputs.missing(other if self._drawn.mark else "enter a value")
+            raise inputs.incomplete_form(other if self._drawn.mark else "enter a value")
         section, _, path = key.partition("/")
         if is_series(key):
             await self._record(key, value, fields.get("readers"))
@@ -244,10 +246,10 @@ class _ValueForm:
         update = replace(update, consent=Consent(public=self._is_declared(fields)))
         action = actions.if_unchanged(update, self._id, key, stored.mark)
         action = actions.if_model(action, self._id, self._model.model)
-        row = wording.Row(self._model.name(key), wording.whole(self._model, key, value))
+        row = wording.Row(self._model.name(key), wording.exact_text(self._model, key, value))
         rows = [row] if is_private else []
         if stored.value is not ABSENT:
-            old = shortened(wording.whole(self._model, key, stored.value), _QUOTED_MAX)
+            old = shortened(wording.exact_text(self._model, key, stored.value), _QUOTED_MAX)
             rows.insert(0, wording.Row(f"{self._model.name(key)} until now", old))
         details = partial(wording.add_rows, rows)
         title = f"Change {self._id}?"
@@ -260,25 +262,27 @@ class _ValueForm:
     async def _record(self, key: str, value: Any, audience: str | None) -> None:
         privacy = AS_BOUND if audience is None else self._audiences.get(audience)
         if privacy is None:
-            raise inputs.missing("choose who can read it")
+            raise inputs.incomplete_form("choose who can read it")
         samples = {key.partition("/")[2]: [(Timestamp(words.now_us()), value)]}
         action = actions.record(self._id, samples, privacy=privacy)
         action = replace(action, consent=Consent(public=audience == _PUBLIC))
         action = actions.if_model(action, self._id, self._model.model)
-        row = wording.Row(self._model.name(key), wording.whole(self._model, key, value))
+        row = wording.Row(self._model.name(key), wording.exact_text(self._model, key, value))
         await confirm(
             self._visit, f"Record a reading of {self._id}?", action, verb="Record", samples=[row]
         )
 
-    async def _unchanged(self, key: str) -> Stored:
+    async def _unchanged(self, key: str) -> StoredValue:
         """Returns a key as it is now. Raises VALUE_CHANGED once for each change by others."""
-        newest = await _stored(self._visit, await self._visit.ask(twins.get, self._id), key)
+        newest = await _read_stored_value(
+            self._visit, await self._visit.ask(twins.get, self._id), key
+        )
         # A typed name is compared with the twin for which the form was opened.
         mark = self._seen[key].mark if key in self._seen else _mark(self._twin, key)
         self._seen = {key: newest}
         if newest.mark != mark:
             now = "different"
             if newest.value is not ABSENT:
-                now = shortened(wording.whole(self._model, key, newest.value), _QUOTED_MAX)
+                now = shortened(wording.exact_text(self._model, key, newest.value), _QUOTED_MAX)
             raise LedgerError(Code.VALUE_CHANGED, f"{self._model.name(key)} is now {now}")
         return newest

@@ -130,7 +130,7 @@ def _transactions(
         for item in page.items:
             with elements.line(classes="entry"):
                 with elements.line(classes="grows"):
-                    _listed(item, judged[item.index])
+                    _add_transaction_summary(item, judged[item.index])
                 if item.outcome in _NO_EFFECT:
                     elements.badge(_NO_EFFECT[item.outcome], "attention")
                 if item.outcome is not Outcome.NOT_CONSUMED:
@@ -138,14 +138,14 @@ def _transactions(
     sentences.more(visit, page.next, "More", "First page")
 
 
-def _listed(transaction: Transaction, judged: int) -> None:
+def _add_transaction_summary(transaction: Transaction, judged: int) -> None:
     if transaction.outcome is Outcome.NOT_CONSUMED:  # its signatures may be forged
         elements.text("An entry whose author and content are not proven", "quiet")
         return
     elements.line(words.authors(transaction.authors), "name")
     first, *others = transaction.sentences or ("",)
     rest = f", and {plural(len(others), 'more change')}" if others else ""
-    elements.note(f"{_asked(transaction)}{shortened(first, _BRIEF_MAX)}{rest}")
+    elements.note(f"{_asked_to_prefix(transaction)}{shortened(first, _BRIEF_MAX)}{rest}")
     for attempt in transaction.approval_attempts[:_ATTEMPTS_MAX]:
         _attempt(attempt).classes("note")
     kinds = [event.kind for event in transaction.events]
@@ -165,7 +165,7 @@ def _attempt(attempt: ApprovalAttempt) -> Tag:
     return line
 
 
-def _asked(transaction: Transaction) -> str:
+def _asked_to_prefix(transaction: Transaction) -> str:
     return "" if transaction.outcome is Outcome.COMMITTED else "asked to "
 
 
@@ -230,9 +230,9 @@ async def _approvals(visit: Visit, transaction: Transaction) -> None:
 async def _consequences(visit: Visit, transaction_id: bytes) -> None:
     after = visit.parameter("after") or None
 
-    def read(view: View) -> tuple[list[firings.Listed], str | None]:
+    def read(view: View) -> tuple[list[firings.DescribedFiring], str | None]:
         page = causes.firings(view, transaction_id=transaction_id, limit=_PAGE, after=after)
-        return firings.described(view, page.items), page.next
+        return firings.describe_all(view, page.items), page.next
 
     explained, cursor = await visit.ask(read)
     with elements.card("What rules did then", "the last first"):
@@ -247,7 +247,8 @@ def _updates(view: View, transaction: Transaction, indexes: range) -> dict[int, 
     """Returns the readable updates of the operations at `indexes`, by their index."""
     entries = history.of_transaction(view, transaction.height, transaction.index, indexes)
     return {
-        update.entry.update.operation_index: update for update in updates.described(view, entries)
+        update.entry.update.operation_index: update
+        for update in updates.describe_all(view, entries)
     }
 
 
@@ -266,7 +267,9 @@ async def _operations(visit: Visit, transaction: Transaction) -> None:
 
 def _operation(transaction: Transaction, index: int, update: updates.Update | None) -> None:
     """Adds an operation as it was signed; a usual update also in its model's words."""
-    sentence = shortened(_asked(transaction) + transaction.sentences[index], _SENTENCE_MAX)
+    sentence = shortened(
+        _asked_to_prefix(transaction) + transaction.sentences[index], _SENTENCE_MAX
+    )
     if update and update.entry.update.kind in _WORDED:
         with elements.line(classes="grows"):
             sentences.summary(update)

@@ -27,7 +27,7 @@ _INPUTS_MAX: Final = 6
 _EFFECTS_MAX: Final = 6
 
 
-class Listed(NamedTuple):
+class DescribedFiring(NamedTuple):
     """A firing, and whether the reader may open its cause.
 
     Attributes:
@@ -41,7 +41,7 @@ class Listed(NamedTuple):
     cause_is_readable: bool
 
 
-def described(view: View, firings: tuple[ExplainedFiring, ...]) -> list[Listed]:
+def describe_all(view: View, firings: tuple[ExplainedFiring, ...]) -> list[DescribedFiring]:
     """Returns firings with the words of the models that their twins had then."""
     explained = []
     for firing in firings:
@@ -57,11 +57,11 @@ def described(view: View, firings: tuple[ExplainedFiring, ...]) -> list[Listed]:
         }
         own = any(author.startswith(f"{view.reader.member}/") for author in firing.authors)
         retired = details.retired_among(view, named)
-        explained.append(Listed(firing, models, retired, view.visibility.sees_all or own))
+        explained.append(DescribedFiring(firing, models, retired, view.visibility.sees_all or own))
     return explained
 
 
-def entry(explained: Listed, *, with_cause: bool = True) -> None:
+def entry(explained: DescribedFiring, *, with_cause: bool = True) -> None:
     """Adds a firing: its condition, the values before and after, its effects and its cause."""
     firing = explained.firing
     with elements.line(classes="entry firing"):
@@ -143,7 +143,7 @@ def _input(read: RuleInput, model: Vocabulary, edition: int) -> None:
         elements.text(after, "value")
 
 
-def _outcome(explained: Listed) -> None:
+def _outcome(explained: DescribedFiring) -> None:
     firing = explained.firing
     if firing.left_to_mirror:
         _row("Did").write("nothing: the ledger could not tell the duration, so a mirror judges it")
@@ -167,7 +167,7 @@ def _outcome(explained: Listed) -> None:
             elements.line("nothing that you may read", "quiet")
 
 
-def _effect(effect: FiringEffect, explained: Listed) -> None:
+def _effect(effect: FiringEffect, explained: DescribedFiring) -> None:
     """Adds an effect in a few words, around a link to the twin that it changed."""
     update, operation = effect.update, effect.update.operation
     model = explained.models[update.twin_id]

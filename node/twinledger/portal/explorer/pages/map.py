@@ -31,7 +31,7 @@ from twinledger.portal.explorer import (
     words,
 )
 from twinledger.portal.explorer.charts import Drawing, TimeChart
-from twinledger.portal.explorer.conditions import Described
+from twinledger.portal.explorer.conditions import WordedCondition
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.map_canvas import Background, MapCanvas, Reading
 from twinledger.portal.explorer.pages import twin_route
@@ -81,8 +81,8 @@ def _usual_quantity(view: View, plan: Map, twin_ids: list[str]) -> Quantity | No
 
 class _Attention(NamedTuple):
     troubled: Troubled
-    first: list[Described]
-    unknown: list[Described]
+    first: list[WordedCondition]
+    unknown: list[WordedCondition]
     is_whole: bool
 
 
@@ -196,7 +196,7 @@ class _MapPage:
             elements.link("List them all", address, "note")
         elements.warnings(doubts)
 
-    def _list(self, listed: Sequence[Described]) -> None:
+    def _list(self, listed: Sequence[WordedCondition]) -> None:
         for description in listed:
             twin_id = description.condition.twin_id
             with elements.line(classes="entry"):
@@ -366,7 +366,7 @@ def _remarks(plan: Map) -> list[str]:
 
 class _Chosen(NamedTuple):
     twin: TwinDetail
-    condition: Described
+    condition: WordedCondition
     route: Route | None
     value: Value | None
     at: str

@@ -42,7 +42,9 @@ def _listed(
     """Returns a page of models, the names of these and their parents, and the numbers of twins."""
     page = consortium.models(view, limit=_PAGE, after=after)
     ids = (
-        x for record in page.items for x in (record.model.id, *record.model.extends[:_PARENTS_MAX])
+        model_id
+        for record in page.items
+        for model_id in (record.model.id, *record.model.extends[:_PARENTS_MAX])
     )
     return page, vocabulary.kinds(view, ids), dict(facets.twins_by_model(view))
 
@@ -100,7 +102,7 @@ class Description(NamedTuple):
     family_twins: int
 
 
-def described(view: View, model_id: str, first: int = 0) -> Description:
+def describe_model(view: View, model_id: str, first: int = 0) -> Description:
     """Returns a model with a page of its contents, or raises MODEL_NOT_FOUND."""
     record = consortium.model(view, model_id)
     model = vocabulary.of_model(view, model_id)
@@ -109,7 +111,11 @@ def described(view: View, model_id: str, first: int = 0) -> Description:
     relatives = {
         "Extends": list(record.model.extends),
         "Extended by": sorted(parent for parent in parents if model_id in parents[parent]),
-        "Other versions": sorted(x for x in parents if x != model_id and x.split(";")[0] == stem),
+        "Other versions": sorted(
+            other_id
+            for other_id in parents
+            if other_id != model_id and other_id.split(";")[0] == stem
+        ),
     }
     contents = list(model.parts.values())[first : first + _CONTENTS_PAGE]
     linked = {identifier for ids in relatives.values() for identifier in ids[:_RELATIVES_MAX]}
@@ -126,7 +132,7 @@ async def show_model(visit: Visit) -> None:
     """Fills the page of one model."""
     model_id = visit.request.path_params["model"]
     first = visit.number("from") or 0
-    model = await visit.ask(described, model_id, first)
+    model = await visit.ask(describe_model, model_id, first)
     subtitle = label(model.record.model.labels.description)
     may_create = await creating.may_create(visit)
     with frame.heading(model.words.kind, subtitle, above="Models").actions:

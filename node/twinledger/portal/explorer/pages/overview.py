@@ -11,7 +11,7 @@ from twinledger.mirror.reading import consortium, history, overview
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import conditions, elements, frame, updates, viewer_zone
 from twinledger.portal.explorer.acting import waiting
-from twinledger.portal.explorer.conditions import Described
+from twinledger.portal.explorer.conditions import WordedCondition
 from twinledger.portal.explorer.pages import sentences
 from twinledger.portal.explorer.pages.acting import inbox
 from twinledger.portal.explorer.visit import Region, Visit
@@ -23,7 +23,7 @@ _RECENT: Final = 6
 
 class _Attention(NamedTuple):
     troubled: Troubled
-    first: list[Described]
+    first: list[WordedCondition]
     outlook: silent_twins.Outlook
 
 
@@ -41,7 +41,7 @@ def _counts(view: View, progress: Progress) -> tuple[overview.Overview, str]:
 
 
 def _recent(view: View) -> list[updates.Update]:
-    return updates.described(view, history.recent(view, limit=_RECENT))
+    return updates.describe_all(view, history.recent(view, limit=_RECENT))
 
 
 async def show(visit: Visit) -> None:

@@ -59,7 +59,10 @@ def _subjects(view: View, versions: list[RuleVersion]) -> _Subjects:
     kinds = vocabulary.kinds(
         view, (version.model for version in versions if version.model is not None)
     )
-    return _Subjects(kinds, details.retired_among(view, [x.twin_id for x in versions if x.twin_id]))
+    return _Subjects(
+        kinds,
+        details.retired_among(view, [version.twin_id for version in versions if version.twin_id]),
+    )
 
 
 def _rows(view: View, after: str | None) -> _Rows:
@@ -103,7 +106,9 @@ def _table(visit: Visit, listed: _Rows) -> None:
                 members = sorted(
                     {name for rule_version in rule.versions for name in rule_version.accepted_by}
                 )
-                elements.text(", ".join(members) or _standing(version), "" if members else "quiet")
+                elements.text(
+                    ", ".join(members) or _acceptance_text(version), "" if members else "quiet"
+                )
             with cell():
                 firings.latest(visit, version, firing)
     sentences.more(visit, cursor, "More", "First page")
@@ -127,7 +132,7 @@ def _in_force(rule: RuleSummary) -> RuleVersion:
     )
 
 
-def _standing(version: RuleVersion) -> str:
+def _acceptance_text(version: RuleVersion) -> str:
     if version.state == "disabled":
         return "ended everywhere" if version.parties else "disabled everywhere"
     if version.accepted_by:
@@ -145,7 +150,7 @@ def _scope(version: RuleVersion, subjects: _Subjects) -> None:
         elements.text("a twin that you may not see", "quiet")
 
 
-def _opening(
+def _read_rule(
     view: View, name: str, number: int | None
 ) -> tuple[RuleSummary, RuleVersion, tuple[str, ...]]:
     """Returns a rule, the version to show, and the sentences that explain it."""
@@ -168,18 +173,18 @@ def explanation_of(version: RuleVersion) -> tuple[str, ...]:
 async def show_rule(visit: Visit) -> None:
     """Fills a rule's page. Parameters choose a `version`, and firings by `twin` or `cause`."""
     name = "{member}/{rule}".format_map(visit.request.path_params)
-    rule, version, explanation = await visit.ask(_opening, name, visit.number("version"))
+    rule, version, explanation = await visit.ask(_read_rule, name, visit.number("version"))
     with frame.heading(rule.name, above="Rules").badges:
         badges = elements.line(classes="beside")
     after = visit.parameter("after") or None
-    wanted = _wanted(visit)
+    wanted = _firing_filters(visit)
 
     def draw_standing(now: _Now) -> None:
         with badges.clear():
             if now.rule.versions[1:]:
                 elements.badge(f"version {version.version:,}")
             if (state := now.version.state) != "active":
-                text = _standing(now.version) if state == "disabled" else "binds nobody"
+                text = _acceptance_text(now.version) if state == "disabled" else "binds nobody"
                 elements.badge(text, "attention")
         with offer.clear():
             if now.may_accept and (reason := advice.why_no_buttons(visit)):
@@ -246,7 +251,7 @@ def _may_accept(view: View, version: RuleVersion) -> bool:
     return is_offered and is_new and view.reader.role in VOTERS
 
 
-def _wanted(visit: Visit) -> dict[str, Any]:
+def _firing_filters(visit: Visit) -> dict[str, Any]:
     """Returns the arguments of `causes.firings`. Parts are listed only if they are asked for."""
     cause_id = transaction_id_of(visit.parameter("cause")) or None
     failed = visit.parameter("failed") == "true"
@@ -266,7 +271,7 @@ def _about(version: RuleVersion, subjects: _Subjects) -> None:
         elements.facts(
             {
                 "offered to": offer_text(version.offered_to),
-                "accepted by": _standing(version),
+                "accepted by": _acceptance_text(version),
                 "added by": words.authors(version.authors),
             }
         )
@@ -296,21 +301,21 @@ def _versions(visit: Visit, rule: RuleSummary, current: RuleVersion) -> None:
                     else:
                         elements.link(title, visit.address(version=version.version))
                     accepted = "" if version.state == "disabled" else "accepted by "
-                    elements.note(f"{accepted}{_standing(version)}")
+                    elements.note(f"{accepted}{_acceptance_text(version)}")
                 elements.note(words.day(version.block_time_us))
 
 
 class _Activity(NamedTuple):
     """A page of firings, and the chart of a number that the newest of them read."""
 
-    explained: list[firings.Listed]
+    explained: list[firings.DescribedFiring]
     cursor: str | None
     plot: Plot | None
 
 
 def _activity(view: View, name: str, wanted: dict[str, Any], after: str | None) -> _Activity:
     page = causes.firings(view, rule=name, limit=_FIRINGS_PAGE, after=after, **wanted)
-    return _Activity(firings.described(view, page.items), page.next, _plot(view, page.items))
+    return _Activity(firings.describe_all(view, page.items), page.next, _plot(view, page.items))
 
 
 def _plot(view: View, listed: tuple[ExplainedFiring, ...]) -> Plot | None:

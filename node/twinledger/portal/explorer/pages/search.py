@@ -10,7 +10,7 @@ from twinledger.mirror.reading import consortium, facets, rules, twins
 from twinledger.mirror.reading.filtering import filters, model_scope
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import conditions, elements, frame, words
-from twinledger.portal.explorer.conditions import Described
+from twinledger.portal.explorer.conditions import WordedCondition
 from twinledger.portal.explorer.visit import Visit
 
 _LISTED_MAX: Final = 12
@@ -22,7 +22,7 @@ class _Hit(NamedTuple):
     title: str
     kind: str
     href: str
-    condition: Described | None = None
+    condition: WordedCondition | None = None
 
 
 def _search(view: View, text: str) -> tuple[list[_Hit], tuple[str, ...]]:

@@ -153,14 +153,16 @@ def _ranges(listed: Update) -> None:
             and len(set(readings.extremes)) > 1
             and not listed.words.is_enum(readings.key)
         ):
-            lowest, highest = (listed.words.value(readings.key, x) for x in readings.extremes)
+            lowest, highest = (
+                listed.words.value(readings.key, extreme) for extreme in readings.extremes
+            )
             parts.append(f"lowest {lowest}, highest {highest}")
         name = f"{listed.words.name(readings.key)}: " if len(listed.readings) > 1 else ""
         if parts:
             elements.note(name + "; ".join(parts))
 
 
-def recording(listed: Update) -> str:
+def recording_time_text(listed: Update) -> str:
     """Returns when an update was recorded; an empty text if that is the time that it states."""
     recorded_us = listed.entry.update.origin.block_time_us
     text = f"recorded {words.moment(recorded_us, listed.time_us)}"
@@ -196,7 +198,7 @@ def _source(listed: Update, *, credited: bool) -> None:
             elements.text(", ")
         if change.operation.update_twin.unless_late:
             elements.text("only if not late, ")
-        if recorded := recording(listed):
+        if recorded := recording_time_text(listed):
             elements.text(f"{recorded}, ")
         elements.link("details", f"/blocks/{origin.height}", title=f"Block {origin.height:,}")
         if _by_rule(listed.entry):
@@ -248,11 +250,11 @@ def _effects(listed: Update) -> Iterator[tuple[str, str]]:
     operation = entry.update.operation
     match entry.update.kind:
         case "record":
-            yield from (_recorded(readings, model) for readings in listed.readings)
+            yield from (_readings_text(readings, model) for readings in listed.readings)
         case "correct_samples":
             yield from _corrections(listed.corrects, model)
         case "update_twin":
-            yield from (_changed(change, model) for change in entry.changes)
+            yield from (_change_text(change, model) for change in entry.changes)
         case "raise_event" if operation.raise_event.name:
             yield "event ", event_text(entry.update)
         case "send_command" if (command := operation.send_command).name:
@@ -276,13 +278,13 @@ def _corrections(changes: Changes, model: Vocabulary) -> Iterator[tuple[str, str
         yield f"and {rest:,} more", ""
 
 
-def _recorded(readings: Readings, model: Vocabulary) -> tuple[str, str]:
+def _readings_text(readings: Readings, model: Vocabulary) -> tuple[str, str]:
     name = model.name(readings.key)
     lead = f"{readings.total:,} readings of {name}, the last" if readings.total > 1 else name
     return f"{lead} ", model.value(readings.key, readings.last)
 
 
-def _changed(change: ValueChange, model: Vocabulary) -> tuple[str, str]:
+def _change_text(change: ValueChange, model: Vocabulary) -> tuple[str, str]:
     key = change.key
     name = model.name(change.key)
     if change.removed:

@@ -27,7 +27,7 @@ from twinledger.portal.explorer import (
     vocabulary,
     words,
 )
-from twinledger.portal.explorer.conditions import Described
+from twinledger.portal.explorer.conditions import WordedCondition
 from twinledger.portal.explorer.editing import notes, rights, toolbar
 from twinledger.portal.explorer.editing.rights import Rights
 from twinledger.portal.explorer.pages import (
@@ -54,7 +54,7 @@ _REMOVED: Final = re.compile(r"(reported/[^/]+)/removed")
 _Values: TypeAlias = tuple[TwinDetail | None, list[ContentDetail], Rights]
 
 
-def _opening(view: View, twin_id: str) -> tuple[TwinDetail, Span | None, Vocabulary]:
+def _read_twin(view: View, twin_id: str) -> tuple[TwinDetail, Span | None, Vocabulary]:
     return twins.get(view, twin_id), facets.span(view, twin_id), vocabulary.of_twin(view, twin_id)
 
 
@@ -87,7 +87,7 @@ class _History(NamedTuple):
 
 def _history(view: View, twin_id: str, until_us: int | None, after: str | None) -> _History:
     listed = history.timeline(view, twin_id, until_us=until_us, limit=_HISTORY_PAGE, after=after)
-    rows = updates.described(view, listed.page.items)
+    rows = updates.describe_all(view, listed.page.items)
     return _History(rows, listed.page.next, listed.has_all_links)
 
 
@@ -113,7 +113,9 @@ def values_to_chart(twin: TwinDetail, model: Vocabulary, chosen: str) -> list[Va
     Series of numbers come before those of enums and booleans.
     """
     drawable = [value for value in twin.values.values() if words.has_chart(value.value)]
-    numbers = [x for x in drawable if words.is_number(x.value) and not model.is_enum(x.key)]
+    numbers = [
+        value for value in drawable if words.is_number(value.value) and not model.is_enum(value.key)
+    ]
     ordered = {value.key: value for value in (*numbers, *drawable)}.values()
     series = [value for value in ordered if is_series(value.key) and value.key != chosen]
     charted = [value for value in drawable if value.key == chosen] + series
@@ -124,7 +126,7 @@ def values_to_chart(twin: TwinDetail, model: Vocabulary, chosen: str) -> list[Va
 
 async def show(visit: Visit) -> None:
     """Fills the page."""
-    newest, span, model = await visit.ask(_opening, visit.twin())
+    newest, span, model = await visit.ask(_read_twin, visit.twin())
     await _heading(visit, newest, model)
     draw = partial(_draw_condition, visit)
     condition = Region("its condition", lambda: visit.ask(_condition, newest.id), draw)
@@ -157,11 +159,11 @@ async def _heading(visit: Visit, twin: TwinDetail, model: Vocabulary) -> None:
                 elements.twin_link(twin.successor, retired=is_retired)
 
 
-def _condition(view: View, twin_id: str) -> tuple[Described, alarms.Listed]:
+def _condition(view: View, twin_id: str) -> tuple[WordedCondition, alarms.AlarmPage]:
     return conditions.of_twins(view, [twin_id])[twin_id], alarms.of_twin(view, twin_id)
 
 
-def _draw_condition(visit: Visit, answer: tuple[Described, alarms.Listed]) -> None:
+def _draw_condition(visit: Visit, answer: tuple[WordedCondition, alarms.AlarmPage]) -> None:
     described, listed = answer
     with elements.card(classes="condition"):
         conditions.banner(described)

@@ -320,12 +320,12 @@ def dependents(around: Surroundings, at: str) -> None:
         return  # nothing depends on its predictor
     with elements.card("In the network"):
         if any(traced.depth > 1 for traced in around.upstream.twins):  # else they are listed above
-            _traced("Relationships lead to it from", around.upstream, at, "nothing")
-        _traced("If it fails, these are cut off", around.impact, at, "none")
+            _add_traced_twins("Relationships lead to it from", around.upstream, at, "nothing")
+        _add_traced_twins("If it fails, these are cut off", around.impact, at, "none")
         elements.last_link("Show on the map", elements.address("/map", {"twin": twin.id, "at": at}))
 
 
-def _traced(label: str, graph: Graph, at: str, none: str) -> None:
+def _add_traced_twins(label: str, graph: Graph, at: str, none: str) -> None:
     others = graph.others
     with elements.line(classes="entry"), elements.line():
         elements.note(label)

@@ -17,7 +17,7 @@ from twinledger.mirror.reading.filtering import filters
 from twinledger.mirror.reading.sql import sorting
 from twinledger.mirror.reading.view import Budget, View
 from twinledger.portal.explorer import claims, conditions, elements, verifying
-from twinledger.portal.explorer.conditions import Described
+from twinledger.portal.explorer.conditions import WordedCondition
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.pages import sentences
 from twinledger.portal.explorer.visit import Visit
@@ -45,7 +45,7 @@ class Table(NamedTuple):
     page: Page[ListedTwin]
     total: int
     troubled: Troubled
-    described: dict[str, Described]
+    described: dict[str, WordedCondition]
 
 
 def load(view: View, query: Query) -> Table:
@@ -170,7 +170,12 @@ def _title(table: Table, path: str) -> str:
 
 
 def _first_value(
-    visit: Visit, twin: ListedTwin, description: Described, paths: Sequence[str], *, is_named: bool
+    visit: Visit,
+    twin: ListedTwin,
+    description: WordedCondition,
+    paths: Sequence[str],
+    *,
+    is_named: bool,
 ) -> None:
     value: Value | None = next((twin.values[path] for path in paths if path in twin.values), None)
     key = value.key if value else next((path for path in paths if path in twin.private), None)

@@ -85,7 +85,11 @@ def chosen_terms(visit: Visit) -> list[tuple[str, str]]:
 
 def model_names(choices: Facets) -> dict[str, str]:
     """Returns each model's name and count. Namesakes have their versions, or else their ids."""
-    names = {x.model: x.label or words.model(x.model) for x in choices.models if x.model}
+    names = {
+        facet.model: facet.label or words.model(facet.model)
+        for facet in choices.models
+        if facet.model
+    }
 
     def unique(model: str) -> str:
         namesakes = [model_id for model_id, name in names.items() if name == names[model]]
@@ -95,7 +99,11 @@ def model_names(choices: Facets) -> dict[str, str]:
         are_versions = all(namesake.startswith(f"{stem};") for namesake in namesakes)
         return f"{names[model]}, from version {version}" if are_versions else model
 
-    return {x.model: f"{unique(x.model)} ({x.twins:,})" for x in choices.models if x.model}
+    return {
+        facet.model: f"{unique(facet.model)} ({facet.twins:,})"
+        for facet in choices.models
+        if facet.model
+    }
 
 
 def kinds(visit: Visit, choices: Facets) -> None:

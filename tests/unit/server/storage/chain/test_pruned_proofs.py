@@ -18,7 +18,7 @@ from twinledger.core.ledger.heads.cosignature import cosign
 from twinledger.core.ledger.roles import Role
 from twinledger.core.proofs.building.change_paths import ChangePaths
 from twinledger.core.proofs.verify import verify
-from twinledger.server.services.proving import Proving
+from twinledger.server.services.proving import ClaimProver
 from twinledger.server.storage.chain.proofs import ChainProofs
 from twinledger.v1 import ledger_service_pb2 as pb
 
@@ -42,7 +42,7 @@ def whole(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Chain]:
     chain.close()
 
 
-def proving(chain: Chain) -> Proving:
+def proving(chain: Chain) -> ClaimProver:
     """The node's own proving, under a certificate of its newest head."""
     witnesses = witness_set(Consortium.decode(chain.stores.chain.consortium_at(0)))
     root = ChainProofs(chain.stores.chain).history_root(chain.height + 1)
@@ -53,7 +53,7 @@ def proving(chain: Chain) -> Proving:
     paths = ChangePaths(
         chain.stores.heads, chain.genesis.body, partial(find_endorsement, chain.stores.chain)
     )
-    return Proving(chain.stores.chain, heads, paths)
+    return ClaimProver(chain.stores.chain, heads, paths)
 
 
 def prove(chain: Chain, request: pb.ProveRequest) -> bytes:

@@ -35,7 +35,7 @@ _FIELDS: Final = {
 
 
 @dataclass(frozen=True, slots=True)
-class Listed:
+class AlarmPage:
     """A page of alarms. It compares equal until they change.
 
     Attributes:
@@ -60,9 +60,9 @@ class Listed:
     custodians: Mapping[str, str]
 
 
-def _listed(
+def _read_page(
     view: View, where: AlarmFilter, limit: int, after: str | None, *, singly: bool
-) -> Listed:
+) -> AlarmPage:
     if singly:
         alarms = queries.page(view, where, limit=limit, after=after)
         groups = tuple(AlarmGroup(1, alarm) for alarm in alarms.items)
@@ -72,10 +72,10 @@ def _listed(
         groups = page.items
         cursor = page.next
         warnings = page.warnings
-    return replace(_described(view, groups), cursor=cursor, warnings=warnings)
+    return replace(_describe_groups(view, groups), cursor=cursor, warnings=warnings)
 
 
-def _described(view: View, groups: Sequence[AlarmGroup]) -> Listed:
+def _describe_groups(view: View, groups: Sequence[AlarmGroup]) -> AlarmPage:
     alarms = [group.newest for group in groups]
     retired = details.retired_among(view, [alarm.twin_id for alarm in alarms])
     keys = {(alarm.twin_id, alarm.name) for alarm in alarms if alarm.state is AlarmState.OPEN}
@@ -103,19 +103,19 @@ def _described(view: View, groups: Sequence[AlarmGroup]) -> Listed:
         for alarm in (alarm_group.current for alarm_group in groups)
         if alarm.rule
     }
-    return Listed(groups, None, (), retired, closable, files, corrections, triggers, custodians)
+    return AlarmPage(groups, None, (), retired, closable, files, corrections, triggers, custodians)
 
 
-def of_groups(view: View, keys: Sequence[tuple[str, str]]) -> Listed:
+def of_groups(view: View, keys: Sequence[tuple[str, str]]) -> AlarmPage:
     """Returns the open groups with these twins and names."""
     filters = (AlarmFilter(twin_id=twin_id, name=name) for twin_id, name in keys)
-    return _described(
+    return _describe_groups(
         view,
         [group for topic_filter in filters for group in queries.groups(view, topic_filter).items],
     )
 
 
-async def _with_files(visit: Visit, listing: Awaitable[Listed]) -> Listed:
+async def _with_files(visit: Visit, listing: Awaitable[AlarmPage]) -> AlarmPage:
     listed = await listing
     records = [file.record for file in listed.files.values()]
     opened = await contents.open_all(visit.mirror, visit.identity, records)
@@ -134,12 +134,12 @@ async def show(visit: Visit) -> None:
         model=visit.parameter("model"),
         owner=visit.parameter("owner"),
     )
-    singly = bool(_shown(where) or (where.twin_id and where.name))
+    singly = bool(_view_key(where) or (where.twin_id and where.name))
     frame.heading("Alarms", "What rules and devices have reported, until somebody closes it.")
     with Tag("div", "chips kinds", role="group", aria_label="Which alarms"):
         for key, title in _VIEWS.items():
             link = elements.link(title, visit.address(show=key, after=None), "chip")
-            link.set(aria_current="page" if key == _shown(where) else None)
+            link.set(aria_current="page" if key == _view_key(where) else None)
     with elements.details("Filter", open=_is_filtered(where) or None), elements.form("/alarms"):
         Tag("input", type="hidden", name="show", value=chosen)
         for parameter, label in _FIELDS.items():
@@ -147,14 +147,16 @@ async def show(visit: Visit) -> None:
         Tag("button", "button", "Show", type="submit")
     region = Region(
         "alarms",
-        lambda: _with_files(visit, visit.ask(_listed, where, _PAGE, after or None, singly=singly)),
+        lambda: _with_files(
+            visit, visit.ask(_read_page, where, _PAGE, after or None, singly=singly)
+        ),
         lambda listed: _list(visit, where, listed),
     )
     await coverage.wait(visit.mirror, visit.identity)
     await visit.show(region, is_live=not after)
 
 
-def _shown(where: AlarmFilter) -> str:
+def _view_key(where: AlarmFilter) -> str:
     return "closed" if where.closed else "dismissed" if where.dismissed else ""
 
 
@@ -162,9 +164,9 @@ def _is_filtered(where: AlarmFilter) -> bool:
     return replace(where, closed=False, dismissed=False) != queries.OPEN
 
 
-def _list(visit: Visit, where: AlarmFilter, listed: Listed) -> None:
+def _list(visit: Visit, where: AlarmFilter, listed: AlarmPage) -> None:
     elements.warnings(map(advice.in_browser, listed.warnings))
-    title = _VIEWS[_shown(where)]
+    title = _VIEWS[_view_key(where)]
     with elements.card(classes="inbox"):
         if not listed.groups:
             kind = title.lower()
@@ -180,13 +182,13 @@ def holds(group: AlarmGroup) -> bool:
     return bool(alarm.holds) and alarm.state is AlarmState.OPEN
 
 
-def entries(visit: Visit, listed: Listed, *, names_twin: bool) -> None:
+def entries(visit: Visit, listed: AlarmPage, *, names_twin: bool) -> None:
     """Adds the groups whose cause goes on, and then the others."""
     for alarm_group in sorted(listed.groups, key=lambda group: not holds(group)):
         entry(visit, alarm_group, listed, names_twin=names_twin)
 
 
-def entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool) -> None:
+def entry(visit: Visit, group: AlarmGroup, listed: AlarmPage, *, names_twin: bool) -> None:
     """Adds a group of alarms, with its closing or the means to close it."""
     alarm = group.current
     with elements.line(classes="entry"):
@@ -207,7 +209,7 @@ def entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool) 
             if outdated := alarm_sentences.outdated(alarm, "the link “episodes”"):
                 elements.line(outdated, "note attention")
             if alarm.closing:
-                _closing(visit, alarm.closing, listed.files.get((alarm.twin_id, alarm.version)))
+                _add_closing(visit, alarm.closing, listed.files.get((alarm.twin_id, alarm.version)))
             elif alarm.state is AlarmState.OPEN:
                 seen = replace(group.newest, time_us=alarm.time_us, episode=alarm.episode)
                 _means_to_close(visit, replace(seen, holds=alarm.holds), listed)
@@ -236,7 +238,7 @@ def _holders(alarm: RaisedAlarm, present: str | None, *, names_present: bool) ->
         elements.line(f"{then} {now}".strip())
 
 
-def _means_to_close(visit: Visit, alarm: RaisedAlarm, listed: Listed) -> None:
+def _means_to_close(visit: Visit, alarm: RaisedAlarm, listed: AlarmPage) -> None:
     if not can_sign(visit.request):
         elements.note(advice.why_no_buttons(visit))
     elif (alarm.twin_id, alarm.name) in listed.closable:
@@ -245,7 +247,7 @@ def _means_to_close(visit: Visit, alarm: RaisedAlarm, listed: Listed) -> None:
         elements.note("You have no right to close it.")
 
 
-def _closing(visit: Visit, closed: AlarmClosing, file: ContentDetail | None) -> None:
+def _add_closing(visit: Visit, closed: AlarmClosing, file: ContentDetail | None) -> None:
     moment = words.moment(closed.origin.block_time_us)
     elements.line(f"Closed by {words.authors(closed.origin.authors)}, {moment}")
     if closed.reason:
@@ -289,13 +291,13 @@ def _source(group: AlarmGroup) -> None:
             )
 
 
-def of_twin(view: View, twin_id: str) -> Listed:
+def of_twin(view: View, twin_id: str) -> AlarmPage:
     """Returns a twin's newest groups of open alarms."""
-    listed = _listed(view, AlarmFilter(twin_id=twin_id), _ON_A_TWIN, None, singly=False)
+    listed = _read_page(view, AlarmFilter(twin_id=twin_id), _ON_A_TWIN, None, singly=False)
     return replace(listed, cursor=listed.cursor and "more")
 
 
-def twin_entries(visit: Visit, twin_id: str, listed: Listed) -> None:
+def twin_entries(visit: Visit, twin_id: str, listed: AlarmPage) -> None:
     """Adds a twin's open alarms if it has any, and what was not checked."""
     elements.warnings(
         advice.in_browser(warning)

@@ -26,7 +26,7 @@ from twinledger.portal.web.principals import can_sign
 _RULES_MAX: Final = 25
 
 
-class Following(NamedTuple):
+class FollowingRule(NamedTuple):
     """A rule that a transfer lists, with its twins. `version` is None if it is not shown."""
 
     name: str
@@ -35,21 +35,21 @@ class Following(NamedTuple):
     explanation: tuple[str, ...] = ()
 
 
-def following(view: View, approval: ApprovalDetail) -> list[Following]:
+def following_rules(view: View, approval: ApprovalDetail) -> list[FollowingRule]:
     """Returns the rules that come with an approval's twins."""
     twin_ids = defaultdict[str, list[str]](list)
     for changes in approval.rule_changes:
         for name in changes.following:
             twin_ids[name].append(changes.twin_id)
-    listed = [Following(*rule_and_twins) for rule_and_twins in twin_ids.items()]
+    listed = [FollowingRule(*rule_and_twins) for rule_and_twins in twin_ids.items()]
     for position, follower in enumerate(listed[:_RULES_MAX]):
         with suppress_codes(Code.UNKNOWN_RULE):  # the asker may list any name
             version = rules.version(view, follower.name)
-            listed[position] = Following(*follower[:2], version, explanation_of(version))
+            listed[position] = FollowingRule(*follower[:2], version, explanation_of(version))
     return listed
 
 
-def add_following(listed: list[Following], *, names_twins: bool = True) -> None:
+def add_following(listed: list[FollowingRule], *, names_twins: bool = True) -> None:
     """Adds the terms of each rule that comes with a twin."""
     for followed_rule in listed[:_RULES_MAX]:
         with elements.line():
@@ -64,7 +64,7 @@ def add_following(listed: list[Following], *, names_twins: bool = True) -> None:
         elements.line(f"It lists {more}, which its exact changes name.", "attention")
 
 
-def add_texts(listed: list[Following]) -> None:
+def add_texts(listed: list[FollowingRule]) -> None:
     """Adds the full text of each rule that comes with the twins."""
     for followed_rule in listed:
         if followed_rule.version:
@@ -127,9 +127,11 @@ def rule_changes(approval: ApprovalDetail) -> list[wording.Row]:
     return [*map(wording.Row, texts)]
 
 
-def _terms(view: View, approval: ApprovalDetail) -> tuple[str, list[wording.Row], list[Following]]:
+def _terms(
+    view: View, approval: ApprovalDetail
+) -> tuple[str, list[wording.Row], list[FollowingRule]]:
     rows = wording.rows_with_present(view, approval.operations)
-    return headline(view, approval), rows, following(view, approval)
+    return headline(view, approval), rows, following_rules(view, approval)
 
 
 async def _approve(
@@ -175,7 +177,7 @@ async def _approve(
 
 
 def _covered_findings(
-    rules: list[Following], condition: Condition | None, *, is_offer: bool
+    rules: list[FollowingRule], condition: Condition | None, *, is_offer: bool
 ) -> list[str]:
     """Returns the codes of the findings that the confirmation states in its own words."""
     codes = []

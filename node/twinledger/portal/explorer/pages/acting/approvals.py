@@ -147,7 +147,7 @@ async def show_approval(visit: Visit) -> None:
     """Fills the page of one approval, and keeps it up to date."""
     number = visit.number("approval") or 0
 
-    async def load() -> tuple[ApprovalDetail, list[answering.Following], Condition | None]:
+    async def load() -> tuple[ApprovalDetail, list[answering.FollowingRule], Condition | None]:
         approval, following = await visit.ask(_with_rules, number)
         return approval, following, await offers.condition_of(visit, approval)
 
@@ -157,15 +157,15 @@ async def show_approval(visit: Visit) -> None:
     visit.follow(region.keep_up)
 
 
-def _with_rules(view: View, number: int) -> tuple[ApprovalDetail, list[answering.Following]]:
+def _with_rules(view: View, number: int) -> tuple[ApprovalDetail, list[answering.FollowingRule]]:
     approval = queries.get(view, number)
-    return approval, answering.following(view, approval)
+    return approval, answering.following_rules(view, approval)
 
 
 def offer(
     visit: Visit,
     approval: ApprovalDetail,
-    following: list[answering.Following],
+    following: list[answering.FollowingRule],
     condition: Condition,
 ) -> None:
     """Adds what decides an approval that has a `question`, its answers, and its twins' values."""
@@ -182,7 +182,7 @@ def offer(
 def _page(
     visit: Visit,
     approval: ApprovalDetail,
-    following: list[answering.Following],
+    following: list[answering.FollowingRule],
     condition: Condition | None,
 ) -> None:
     if condition and condition.question and approval.waits_for_you:
@@ -217,7 +217,7 @@ def _page(
 def _details(
     visit: Visit,
     approval: ApprovalDetail,
-    following: list[answering.Following],
+    following: list[answering.FollowingRule],
     condition: Condition | None,
     *,
     asks: bool,
@@ -275,7 +275,7 @@ def _operations(visit: Visit, approval: ApprovalDetail) -> None:
     sentences.more(visit, following, "More changes", "First page", "from")
 
 
-def _rules(approval: ApprovalDetail, following: list[answering.Following]) -> None:
+def _rules(approval: ApprovalDetail, following: list[answering.FollowingRule]) -> None:
     changes = answering.rule_changes(approval)
     with elements.card("Rules"), elements.line(classes="stack close"):
         answering.add_following(following)
@@ -297,7 +297,7 @@ def _seat(seat: PartyAnswer) -> None:
             elements.line(f"“{seat.reason}”", "exact")
         if seat.origin:
             with elements.note():
-                _signed(seat.origin)
+                _add_authors_and_time(seat.origin)
 
 
 def _party(party: str) -> str:
@@ -305,7 +305,7 @@ def _party(party: str) -> str:
     return words.authors([name]) if kind == "identity" else capital(say("party", party))
 
 
-def _signed(origin: Origin) -> None:
+def _add_authors_and_time(origin: Origin) -> None:
     elements.text(f"by {words.authors(origin.authors)}, ")
     elements.link(words.moment(origin.block_time_us), f"/blocks/{origin.height}", "subtle")
 
@@ -324,7 +324,7 @@ def _record(approval: ApprovalDetail) -> None:
     with elements.card("In the ledger"):
         if approval.closed:
             with elements.fact(approval.status.value):
-                _signed(approval.closed)
+                _add_authors_and_time(approval.closed)
         else:
             elements.facts({"open until": words.moment(approval.expires_at_us)})
         if approval.status is Standing.WITHDRAWN and approval.closing_reason:

@@ -33,7 +33,7 @@ _UNREADABLE: Final = (Code.CONTENT_NOT_FOUND, Code.PRUNED, Code.UPDATE_NOT_FOUND
 _FAULTS: Final = {"lost": "has lost it", "unanswered": "does not answer"}
 
 
-class _Standing(NamedTuple):
+class _CustodyState(NamedTuple):
     """A twin's custody. It compares equal until it changes.
 
     Attributes:
@@ -52,7 +52,7 @@ class _Standing(NamedTuple):
     acts_for: str
 
 
-def _standing(view: View, twin_id: str, after: str | None) -> _Standing | None:
+def _read_custody(view: View, twin_id: str, after: str | None) -> _CustodyState | None:
     twin = view.twin(twin_id)
     photos = {}
     first = custody.of_twin(view, twin_id, limit=_LEGS_AT_ONCE)
@@ -70,7 +70,7 @@ def _standing(view: View, twin_id: str, after: str | None) -> _Standing | None:
         if offers.is_hand_over(view, summary.number)
     ]
     member = view.reader.member if view.reader.role in KEEPERS and not twin.retired else ""
-    return _Standing(twin.owner, first.items[0], page.items, page.next, photos, offered, member)
+    return _CustodyState(twin.owner, first.items[0], page.items, page.next, photos, offered, member)
 
 
 class Card:
@@ -83,9 +83,9 @@ class Card:
         self._photos: dict[int | None, ContentDetail] = {}
         self.region = Region("who has it", self._load, self._draw)
 
-    async def _load(self) -> _Standing | None:
+    async def _load(self) -> _CustodyState | None:
         visit = self._visit
-        if (standing := await visit.ask(_standing, self._id, self._after)) is None:
+        if (standing := await visit.ask(_read_custody, self._id, self._after)) is None:
             return None
         if standing.photos != {key: photo.record for key, photo in self._photos.items()}:
             records = [*standing.photos.values()]
@@ -98,7 +98,7 @@ class Card:
         self._after = self._older if is_older else None
         await self.region.reload()
 
-    def _draw(self, standing: _Standing | None) -> None:
+    def _draw(self, standing: _CustodyState | None) -> None:
         if standing is None:
             return
         present = standing.present
@@ -184,7 +184,7 @@ def _offer(visit: Visit, approval: ApprovalDetail) -> None:
             elements.button("Withdraw…", partial(confirm, visit, title, action, verb="Withdraw"))
 
 
-def _buttons(visit: Visit, twin_id: str, standing: _Standing) -> None:
+def _buttons(visit: Visit, twin_id: str, standing: _CustodyState) -> None:
     member, present = standing.acts_for, standing.present
     if member == present.member and not standing.offered:
         with elements.line(classes="beside decision"):

@@ -42,13 +42,13 @@ _LISTS: Final = {
 }
 
 
-class _Asked(NamedTuple):
+class _PendingApproval(NamedTuple):
     """An approval, with the first of its rows and one more."""
 
     approval: ApprovalDetail
     headline: str
     rows: list[wording.Row]
-    following: list[answering.Following]
+    following: list[answering.FollowingRule]
     condition: offers.Condition | None = None
 
 
@@ -59,10 +59,10 @@ class _Items(NamedTuple):
         failed: The viewer's own recent requests that came to nothing.
     """
 
-    asked: list[_Asked]
+    asked: list[_PendingApproval]
     proposals: list[ProposalDetail]
     offers: list[tuple[RuleVersion, tuple[str, ...]]]
-    alarms: alarms.Listed
+    alarms: alarms.AlarmPage
     orders: list[work_orders.Order]
     incomplete: frozenset[str]
     failed: list[ApprovalDetail]
@@ -71,23 +71,23 @@ class _Items(NamedTuple):
 def _items(view: View) -> _Items:
     keys = waiting.find(view)
     offered = [version(view, name) for name, _ in keys.offers]
-    asked = [_asked(view, queries.get(view, number)) for number in keys.approvals]
+    asked = [_describe_approval(view, queries.get(view, number)) for number in keys.approvals]
     return _Items(
         sorted(asked, key=lambda request: request.approval.expires_at_us),
         [consortium.proposal(view, number) for number in keys.proposals],
         [(rule_version, rules.explanation_of(rule_version)) for rule_version in offered],
         alarms.of_groups(view, keys.alarms),
-        work_orders.described(view, keys.orders),
+        work_orders.read_orders(view, keys.orders),
         keys.incomplete,
         queries.failed_requests(view, _FAILED_US, _ROWS_MAX),
     )
 
 
-def _asked(view: View, approval: ApprovalDetail) -> _Asked:
+def _describe_approval(view: View, approval: ApprovalDetail) -> _PendingApproval:
     rows = wording.rows_with_present(view, approval.operations[: _ROWS_MAX + 1], _ROWS_MAX + 1)
     headline = answering.headline(view, approval)
-    following = answering.following(view, approval)
-    return _Asked(approval, headline, rows, following)
+    following = answering.following_rules(view, approval)
+    return _PendingApproval(approval, headline, rows, following)
 
 
 async def _load(visit: Visit) -> _Items:
@@ -146,10 +146,10 @@ def _add_news(items: _Items) -> None:
     """Adds what the viewer should know, and cannot answer."""
     with _kind("Your requests that came to nothing", "failed", items, items.failed):
         for detail in items.failed:
-            _failed(detail)
+            _add_failed_approval(detail)
 
 
-def _failed(approval: ApprovalDetail) -> None:
+def _add_failed_approval(approval: ApprovalDetail) -> None:
     headline = f"{capital(approval.status)}: {approvals.summary(approval)}"
     with _item(headline, f"/approvals/{approval.number}"):
         if approval.obstacle:
@@ -180,7 +180,7 @@ def _item(headline: str, address: str, reason: str = "") -> Iterator[None]:
         yield
 
 
-def _approval(visit: Visit, asked: _Asked) -> None:
+def _approval(visit: Visit, asked: _PendingApproval) -> None:
     approval, condition = asked.approval, asked.condition
     address = f"/approvals/{approval.number}"
     if condition and condition.question:

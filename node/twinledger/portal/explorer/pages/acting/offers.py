@@ -54,7 +54,10 @@ async def condition_of(visit: Visit, approval: ApprovalDetail) -> Condition | No
     def described(view: View) -> Condition:
         models = vocabulary.of_models(view, (twin.model for twin in inspection.twins))
         alarms = [
-            (alarm.newest, x.model) for x in inspection.twins for alarm in x.alarms if alarm.newest
+            (alarm.newest, twin.model)
+            for twin in inspection.twins
+            for alarm in twin.alarms
+            if alarm.newest
         ]
         triggers = {
             (alarm.twin_id, alarm.name): conditions.trigger(view, alarm, models[model])

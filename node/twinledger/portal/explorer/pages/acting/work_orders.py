@@ -40,7 +40,7 @@ class Order(NamedTuple):
     may_close: bool
 
 
-def described(view: View, twin_ids: Sequence[str]) -> list[Order]:
+def read_orders(view: View, twin_ids: Sequence[str]) -> list[Order]:
     """Returns the work orders with these ids."""
     return [_order(view.briefly(), twin_id) for twin_id in twin_ids]
 
@@ -63,7 +63,7 @@ def _order(view: View, twin_id: str) -> Order:
 def of_twin(view: View, twin_id: str) -> tuple[list[Order], bool]:
     """Returns the newest open work orders of a twin, and whether there may be more."""
     ids, has_more = work_orders.of_twin(view, twin_id, _ON_A_TWIN)
-    return described(view, ids), has_more
+    return read_orders(view, ids), has_more
 
 
 def twin_card(visit: Visit, listed: tuple[list[Order], bool]) -> None:
@@ -108,7 +108,7 @@ def endings(model: Vocabulary) -> dict[str, str]:
 async def _open_form(visit: Visit, order: Order) -> None:
     async def submit(fields: forms.Fields) -> None:
         if (status := fields.get("status", "")) not in options:
-            raise inputs.missing("choose its new status")
+            raise inputs.incomplete_form("choose its new status")
         if order.id not in (await visit.ask(work_orders.of_twin, order.id, 1_000))[0]:
             raise LedgerError(Code.VALUE_CHANGED, f"{order.id} is no longer open")
         note = await note_fields.read(fields)
