@@ -45,7 +45,7 @@ _REST_S: Final = 0.05
 logger: Final = logging.getLogger("twinledger.access")
 logger.propagate = False
 logger.setLevel(logging.WARNING)  # off, until an `AccessLog` is open
-_ordinary_logger = logging.getLogger("twinledger.mirror.access_log")
+_ordinary_logger = logging.getLogger(__name__)
 
 
 def is_on() -> bool:

@@ -65,7 +65,7 @@ OWN_PATHS: Final = (
 )
 """The beginnings of all paths. The sub-path behind a proxy must differ from them."""
 
-_logger = logging.getLogger("twinledger.mirror.running")
+_logger = logging.getLogger(__name__)
 
 
 def whole_application(

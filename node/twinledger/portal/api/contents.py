@@ -33,7 +33,7 @@ from twinledger.portal.web.server import hang_up
 
 router: Final = APIRouter(tags=["Private values and files"])
 
-_logger: Final = logging.getLogger("twinledger.mirror.api.contents")
+_logger: Final = logging.getLogger(__name__)
 _RANGE: Final = re.compile(r"bytes=([0-9]{0,19})-([0-9]{0,19})")
 
 ContentPath = Annotated[

@@ -29,7 +29,7 @@ _WRITERS: Final[dict[str, Callable[[Sequence[Column]], Csv | Parquet]]] = {
     "csv": Csv,
     "parquet": Parquet,
 }
-_logger: Final = logging.getLogger("twinledger.mirror.api.exporting")
+_logger: Final = logging.getLogger(__name__)
 
 Format = Annotated[
     Literal["json", "csv", "parquet"],

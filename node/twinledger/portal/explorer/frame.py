@@ -42,7 +42,7 @@ _OFFERED_FEATURES: Final = (
 )
 """The actions on the pages that a ledger of an old protocol refuses."""
 
-_logger = logging.getLogger("twinledger.mirror.explorer.frame")
+_logger = logging.getLogger(__name__)
 
 
 class Entry(NamedTuple):

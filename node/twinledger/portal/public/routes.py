@@ -45,7 +45,7 @@ _ALWAYS: Final = {
 }
 _FOR_ANY_SITE: Final = {"Access-Control-Allow-Origin": "*"}
 
-_logger = logging.getLogger("twinledger.mirror.public.routes")
+_logger = logging.getLogger(__name__)
 
 
 class _Refusal(NamedTuple):

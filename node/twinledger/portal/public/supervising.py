@@ -30,7 +30,7 @@ _WATCH_S: Final = 0.5
 _PAUSE_S_MIN: Final = 1.0
 _PAUSE_S_MAX: Final = 60.0
 
-_logger = logging.getLogger("twinledger.mirror.public.supervising")
+_logger = logging.getLogger(__name__)
 
 
 class Freshness:

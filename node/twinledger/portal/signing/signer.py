@@ -50,7 +50,7 @@ _BODIES_NOT_COMPARED: Final = Finding(
     " now. Its private values are erased, so the two bodies could not be compared.",
 )
 
-_logger = logging.getLogger("twinledger.mirror.signing.signer")
+_logger = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)

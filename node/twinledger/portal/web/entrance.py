@@ -50,7 +50,7 @@ _LEFT: Final = "left"
 or the next user of a shared tablet would get in as the last."""
 _PAGE: Final = Template(files(__package__).joinpath("login.html").read_text(encoding="utf-8"))
 
-logger = logging.getLogger("twinledger.mirror.web.entrance")
+logger = logging.getLogger(__name__)
 
 
 class Entrance:

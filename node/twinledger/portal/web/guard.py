@@ -42,7 +42,7 @@ STRANGERS_BODY: Final = (16 << 10, 5.0)
 RECHECK_S: Final = 1.0
 """How often the principal of an open stream or websocket is checked again."""
 
-logger = logging.getLogger("twinledger.mirror.web.guard")
+logger = logging.getLogger(__name__)
 
 _SLASHED_TWIN: Final = re.compile(rf"((?:{API_PREFIX})?/twins/)([^/?]*%2[Ff][^/?]*)([^?]*)")
 

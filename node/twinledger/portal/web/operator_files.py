@@ -13,7 +13,7 @@ from twinledger.system.files.platform import is_mounted_secret
 from twinledger.system.files.text import plain_text
 from twinledger.system.files.user_files import errors_naming
 
-logger = logging.getLogger("twinledger.mirror.web.operator_files")
+logger = logging.getLogger(__name__)
 
 
 def settings_text(path: Path) -> str:

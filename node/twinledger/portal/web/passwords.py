@@ -26,7 +26,7 @@ GUESSES_OF_A_PAIR: Final = (5, 60.0)
 GUESSES_OF_AN_ADDRESS: Final = (20, 15.0)
 GUESSES_AT_A_NAME: Final = (50, 6.0)
 
-logger = logging.getLogger("twinledger.mirror.web.passwords")
+logger = logging.getLogger(__name__)
 
 
 def browser_mark(login: Login, nonce: str | None = None) -> str:

@@ -19,7 +19,7 @@ from twinledger.portal.webhooks.settings import Hook
 from twinledger.portal.webhooks.spans import Debt, Deferral, Early, Mark, Position, Selection, Span
 from twinledger.system.files.user_files import errors_naming
 
-_logger = logging.getLogger("twinledger.mirror.webhooks.book")
+_logger = logging.getLogger(__name__)
 
 
 class Book:

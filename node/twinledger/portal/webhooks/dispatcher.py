@@ -24,7 +24,7 @@ from twinledger.portal.webhooks.settings import WEBHOOKS_FILE, WEBHOOKS_MAX, For
 _WATCH_S: Final = 0.5
 _READERS: Final = 2
 
-_logger = logging.getLogger("twinledger.mirror.webhooks.dispatcher")
+_logger = logging.getLogger(__name__)
 
 
 class Dispatcher:

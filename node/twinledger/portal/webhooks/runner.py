@@ -43,7 +43,7 @@ ADVICE: Final = {
     Code.PRUNED: f"Events are missing. {_SKIP}",
 }
 
-_logger = logging.getLogger("twinledger.mirror.webhooks.delivery")
+_logger = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)

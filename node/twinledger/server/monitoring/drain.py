@@ -19,7 +19,7 @@ from twinledger.server.ordering.replica import Replica
 _RETRY_AFTER_US: Final = 50_000
 """Other nodes accept the write at once; the delay only keeps a client from spinning on this one."""
 
-logger = logging.getLogger("twinledger.server.monitoring.duties")  # operators filter by this name
+logger = logging.getLogger(__name__)
 
 
 @dataclass(slots=True)

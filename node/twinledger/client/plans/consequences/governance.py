@@ -49,7 +49,7 @@ _ANSWER_SECONDS: Final = 10.0
 _STATUS_SECONDS: Final = 2.0
 _POLL_SECONDS: Final = 0.2
 
-_logger = logging.getLogger("twinledger.client.consequences")
+_logger = logging.getLogger(__name__)
 
 
 class _TooFewAnswer(LedgerError):  # noqa: N818 - named like the errors of the SDK

@@ -54,7 +54,7 @@ _OUTCOMES: Final = {
     EventKind.PROPOSAL_REJECTED: "The proposal is rejected: it cannot pass any more.",
 }
 
-_logger = logging.getLogger("twinledger.mirror.explorer.acting.confirmation")
+_logger = logging.getLogger(__name__)
 
 
 async def confirm(

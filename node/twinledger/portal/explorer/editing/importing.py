@@ -62,7 +62,7 @@ _DECIDING: Final = {
     Code.OLD_SAMPLES_WOULD_COMMAND: ["allow_commands"],
 }
 
-_logger = logging.getLogger("twinledger.mirror.explorer.editing.importing")
+_logger = logging.getLogger(__name__)
 
 
 async def show(visit: Visit) -> None:

@@ -29,7 +29,7 @@ LOGGED_LENGTH_MAX: Final = 10_000
 _VERIFYING_CLAIMS: Final = ("email_verified", "xms_edov")
 _GOOGLES_OWN_DOMAINS: Final = ("gmail.com", "googlemail.com")
 
-logger = logging.getLogger("twinledger.mirror.web.sso.claims")
+logger = logging.getLogger(__name__)
 
 
 def needs_userinfo(configuration: Configuration, token: Claims) -> bool:

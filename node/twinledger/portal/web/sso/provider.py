@@ -34,7 +34,7 @@ _REASON_LENGTH_MAX: Final = 300
 _OKTAS_LOGIN_PATH: Final = "/oauth2/v1/authorize"
 _KEYCLOAKS_LOGIN_PATH: Final = "/protocol/openid-connect/auth"
 
-logger = logging.getLogger("twinledger.mirror.web.sso.provider")
+logger = logging.getLogger(__name__)
 
 
 class Provider:
