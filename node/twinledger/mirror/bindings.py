@@ -187,8 +187,14 @@ def _fan_out(view: View, twin_id: str, version: RuleVersion) -> FanOutProgress |
     if record is None or record.version != number:
         return None
     refused = tuple(_refused(view, twin_id, rule)) if record.failed else ()
-    counts = (record.total, record.done, record.failed)
-    return FanOutProgress(record.time_us, *counts, record.finished, refused)
+    return FanOutProgress(
+        time_us=record.time_us,
+        total=record.total,
+        done=record.done,
+        failed=record.failed,
+        finished=record.finished,
+        refused=refused,
+    )
 
 
 def _refused(view: View, twin_id: str, rule: str) -> list[RefusedPart]:
@@ -198,7 +204,9 @@ def _refused(view: View, twin_id: str, rule: str) -> list[RefusedPart]:
     own = select(*position).where(*of_rule, disclosure.IS_OWN, ~_FIRINGS.failed)
     start = view.row(own.order_by(*(column.desc() for column in position)).limit(1)) or (0, 0, 0)
     query = select(_FIRINGS.related_id, _FIRINGS.code).where(
-        *(*of_rule, _FIRINGS.failed, _FIRINGS.related_id.is_not(None)),
+        *of_rule,
+        _FIRINGS.failed,
+        _FIRINGS.related_id.is_not(None),
         _FIRINGS.height >= start[0],
         tuple_(*position) > tuple_(*(literal(number, BigInteger) for number in start)),
         disclosure.is_readable(view),

@@ -65,7 +65,10 @@ async def running(
             reader, writer = await asyncio.open_unix_connection(sock=near, limit=line_bytes_max)
             stack.callback(writer.transport.abort)
             process = await asyncio.create_subprocess_exec(
-                *(*nice, sys.executable, "-P", *arguments),
+                *nice,
+                sys.executable,
+                "-P",
+                *arguments,
                 stdin=far.fileno(),
                 stdout=PIPE,
                 stderr=STDOUT,

@@ -127,8 +127,15 @@ def _limits(
                 steps = [
                     (us, None if value is None else change.value(value)) for us, value in steps
                 ]
-                terms = is_required, is_decisive, condition.duration_us
-                yield Limit(name.partition("@")[0], sign, tuple(steps), key, *terms)
+                yield Limit(
+                    rule=name.partition("@")[0],
+                    sign=sign,
+                    steps=tuple(steps),
+                    key=key,
+                    is_required=is_required,
+                    is_decisive=is_decisive,
+                    duration_us=condition.duration_us,
+                )
 
 
 def _comparisons(

@@ -201,7 +201,9 @@ def _of_twin(
     ]
     has_moved = find_custody(view.state, twin.twin_id) is not None
     return TwinCondition(
-        *(twin.twin_id, twin.model, twin.owner),
+        twin.twin_id,
+        twin.model,
+        twin.owner,
         leg=custody.of_twin(view, twin.twin_id, limit=1).items[0] if has_moved else None,
         alarms=tuple(alarms[:_NAMES_MAX]),
         has_more=len(alarms) > _NAMES_MAX,

@@ -146,7 +146,6 @@ def _unfired(view: View, row: Alarm) -> RaisedAlarm:
     rights.confirm(view, row.twin_id, [f"{EVENTS}/{row.name}"])
     rule = version_name(row.rule, row.rule_version)
     trouble = _RESOLVED if row.state == AlarmState.RESOLVED else _TROUBLES
-    source = TransactionId(b""), (IdentityName(rule),)
     return RaisedAlarm(
         twin_id=row.twin_id,
         name=row.name,
@@ -156,7 +155,14 @@ def _unfired(view: View, row: Alarm) -> RaisedAlarm:
         time_us=row.time_us,
         rule=rule,
         explanation=trouble.get(Kind(row.kind), "").format(rule),
-        origin=Origin(*source, row.time_us, row.block_time_us, row.height, 0),
+        origin=Origin(
+            transaction_id=TransactionId(b""),
+            authors=(IdentityName(rule),),
+            observed_at_us=row.time_us,
+            block_time_us=row.block_time_us,
+            height=row.height,
+            index=0,
+        ),
         closing=None,
     )
 

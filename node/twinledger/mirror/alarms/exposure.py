@@ -366,13 +366,13 @@ def _exposure(view: View, subject: _Subject) -> TwinExposure:
         held_us, open_us = (held_us, open_us) if has_samples else (held_us + open_us, 0)
         sums.append((count, held_us, open_us, min(gap_us, held_us)))
     return TwinExposure(
-        *(subject.track.twin_id, subject.track.rule_version, *sums[0]),
+        subject.track.twin_id,
+        subject.track.rule_version,
+        *sums[0],
         sums[-1][1] if sums[-1][1] != sums[0][1] else None,
-        *(
-            min(subject.times_us, default=None),
-            max(subject.times_us, default=None),
-            tuple(sorted(reasons)),
-        ),
+        min(subject.times_us, default=None),
+        max(subject.times_us, default=None),
+        tuple(sorted(reasons)),
         subject.member,
     )
 
@@ -408,14 +408,15 @@ def _spell(subject: _Subject, episode: Episode, clear: Period) -> Spell:
     ):
         held_us = min(episode.counted_us, end_us) - start_us
         return Spell(start_us, _end(end_us), max(held_us, 0), in_part=True)
-    figures = (
-        episode.peak,
-        episode.peak_us,
-        subject.track.unit,
-        episode.gaps,
-        episode.gap_us,
-        episode.confirmed,
-    )
     return Spell(
-        start_us, episode.end_us, episode.held_us, *figures, is_too_short=not episode.may_last
+        start_us=start_us,
+        end_us=episode.end_us,
+        held_us=episode.held_us,
+        peak=episode.peak,
+        peak_us=episode.peak_us,
+        unit=subject.track.unit,
+        gaps=episode.gaps,
+        gap_us=episode.gap_us,
+        confirmed=episode.confirmed,
+        is_too_short=not episode.may_last,
     )

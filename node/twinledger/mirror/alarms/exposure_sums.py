@@ -137,13 +137,14 @@ def _joined(parts: Sequence[TwinExposure]) -> TwinExposure:
     ]
     reasons = sorted({reason for exposure in parts for reason in exposure.not_checked})
     return TwinExposure(
-        *(
-            first.twin_id,
-            first.rule_version,
-            sum(exposure.episodes for exposure in parts),
-            *_sums(parts),
-        ),
-        *(min(times, default=None), max(times, default=None), tuple(reasons), first.member),
+        first.twin_id,
+        first.rule_version,
+        sum(exposure.episodes for exposure in parts),
+        *_sums(parts),
+        min(times, default=None),
+        max(times, default=None),
+        tuple(reasons),
+        first.member,
     )
 
 
@@ -154,12 +155,10 @@ def by_member(parts: Iterable[TwinExposure]) -> tuple[MemberExposure, ...]:
         groups[exposure.member].append(exposure)
     members = (
         MemberExposure(
-            *(
-                member,
-                len(own),
-                sum(bool(twin_exposure.episodes) for twin_exposure in own),
-                *_sums(own),
-            ),
+            member,
+            len(own),
+            sum(bool(twin_exposure.episodes) for twin_exposure in own),
+            *_sums(own),
             complete=not any(twin_exposure.not_checked for twin_exposure in own),
         )
         for member, own in groups.items()

@@ -74,12 +74,19 @@ def _has_hidden_target(view: View, twin_id: Sql, height: Sql) -> Sql:
     target_id = func.substr(link.key, func.length(name) + 2)
     path = func.substr(_INPUTS.path, func.length(RELATED + _INPUTS.relationship) + 2)
     is_gone = select(removal.version).where(
-        *(removal.twin_id == link.twin_id, removal.key == link.key),
-        *(removal.version > link.version, removal.removed, removal.height < height),
+        removal.twin_id == link.twin_id,
+        removal.key == link.key,
+        removal.version > link.version,
+        removal.removed,
+        removal.height < height,
     )
     hidden = select(link.key).where(
-        *(link.twin_id == twin_id, link.key > name + "/", link.key < name + "0"),
-        *(~link.removed, link.height <= height, ~is_gone.correlate_except(removals).exists()),
+        link.twin_id == twin_id,
+        link.key > name + "/",
+        link.key < name + "0",
+        ~link.removed,
+        link.height <= height,
+        ~is_gone.correlate_except(removals).exists(),
         ~and_(rights.reads(view, twin_id, link.key), rights.reads(view, target_id, path)),
     )
     return or_(~rights.reads(view, twin_id, name), hidden.correlate_except(links).exists())

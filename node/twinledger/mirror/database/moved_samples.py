@@ -125,8 +125,10 @@ def return_corrected(connection: Connection, after_height: int) -> None:
         return
     change = schema.corrections.c
     touched = select(_MOVED.series_id, change.hour_us).where(
-        *(change.height > after_height, _IDS.twin_id == change.twin_id),
-        *(_IDS.series == change.series, _MOVED.series_id == _IDS.series_id),
+        change.height > after_height,
+        _IDS.twin_id == change.twin_id,
+        _IDS.series == change.series,
+        _MOVED.series_id == _IDS.series_id,
         _MOVED.first_us.between(change.hour_us, change.time_us),
         _MOVED.last_us >= change.time_us,
     )
@@ -192,8 +194,16 @@ def recorded_rows(connection: Connection, stretches: Sequence[Stretch]) -> list[
                 for stretch, rows in by_hour.get((record.twin_id, series, time_us // HOUR_US), ()):
                     is_between = stretch.first_us < time_us < stretch.last_us
                     if is_between and stretch.first_version <= version <= stretch.last_version:
-                        key = stretch.series_id, time_us, version, position
-                        rows.append(SampleRow(*key, *sample_columns(value), height))
+                        rows.append(
+                            SampleRow(
+                                stretch.series_id,
+                                time_us,
+                                version,
+                                position,
+                                *sample_columns(value),
+                                height,
+                            )
+                        )
     return result
 
 

@@ -59,8 +59,15 @@ class Stretch(NamedTuple):
         first = rows[0]
         last = rows[-1]
         return cls(
-            *(first.series_id, first.time_us, last.time_us, first.version, last.version),
-            *(first.height, last.height, len(rows) - 2, _kind(first)),
+            first.series_id,
+            first.time_us,
+            last.time_us,
+            first.version,
+            last.version,
+            first.height,
+            last.height,
+            len(rows) - 2,
+            _kind(first),
         )
 
     @property

@@ -114,8 +114,9 @@ class Piece:
             self.is_dropped = True
             return
         if later.moments:
-            heights = later.first_height, later.last_height, later.height
-            self.note_moments(later.moments, later.moment_us, *heights)
+            self.note_moments(
+                later.moments, later.moment_us, later.first_height, later.last_height, later.height
+            )
         if later.readings:
             self.note_readings(later.readings, later.first_us, later.last_us)
         if later.peak is not None:
@@ -252,18 +253,24 @@ def _episode(condition: Condition, piece: Piece) -> Episode:
         gap_us = piece.gap_us + sum(ends)
         confirmed = last_us - piece.start_us >= (1 if condition.in_total else condition.duration_us)
     return Episode(
-        *(
-            piece.start_us,
-            end_us,
-            held_us,
-            counted_us,
-            piece.peak,
-            piece.peak_us,
-            gaps,
-            gap_us,
-            confirmed,
-        ),
-        *(held_us >= condition.duration_us, piece.readings, piece.state, piece.reason),
-        *(min(piece.basis_us, piece.start_us), moment_us, piece.score),
-        *(piece.peak_height, piece.first_height, piece.last_height, piece.height),
+        start_us=piece.start_us,
+        end_us=end_us,
+        held_us=held_us,
+        counted_us=counted_us,
+        peak=piece.peak,
+        peak_us=piece.peak_us,
+        gaps=gaps,
+        gap_us=gap_us,
+        confirmed=confirmed,
+        lasted=held_us >= condition.duration_us,
+        readings=piece.readings,
+        state=piece.state,
+        reason=piece.reason,
+        basis_us=min(piece.basis_us, piece.start_us),
+        moment_us=moment_us,
+        score=piece.score,
+        peak_height=piece.peak_height,
+        first_height=piece.first_height,
+        last_height=piece.last_height,
+        height=piece.height,
     )

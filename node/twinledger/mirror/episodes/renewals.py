@@ -79,8 +79,13 @@ def update(table: AlarmTable, track: Track, periods: list[tuple[int, int]]) -> b
         if is_own and event.name in condition.names:
             own[event.name].append(event)
         else:
-            names = track.twin_id, event.name, *split_version_name(event.author)
-            alarm = Alarm(table.id_of(track.twin_id, event.version), *names, Kind.EVENT)
+            alarm = Alarm(
+                table.id_of(track.twin_id, event.version),
+                track.twin_id,
+                event.name,
+                *split_version_name(event.author),
+                Kind.EVENT,
+            )
             if event.name == NOTICE_FAILED and troubles.is_settled(
                 table.view, track, event.author, event.height
             ):
@@ -106,8 +111,9 @@ def update(table: AlarmTable, track: Track, periods: list[tuple[int, int]]) -> b
 
 def apply_closings(table: AlarmTable, twin_id: str, tracks: Mapping[str, Track]) -> None:
     """Closes a twin's alarms, but none that corrections have worsened since it was listed."""
-    states = AlarmState.OPEN, AlarmState.UNFOUNDED
-    rows = table.select("state IN (?, ?) AND twin_id = ?", *states, twin_id)
+    rows = table.select(
+        "state IN (?, ?) AND twin_id = ?", AlarmState.OPEN, AlarmState.UNFOUNDED, twin_id
+    )
     result = []
     for row in rows:
         track = tracks.get(row.rule)

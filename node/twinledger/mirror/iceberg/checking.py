@@ -223,8 +223,12 @@ class _Check:
             groups = files.read_whole(self.store, file)
         except files.FileDamagedError as error:
             with self._database.reading() as connection:
-                same = FILES.table_name == file.table_name, FILES.day == file.day
-                if not lake_index.read_files(connection, *same, FILES.digest == file.digest):
+                if not lake_index.read_files(
+                    connection,
+                    FILES.table_name == file.table_name,
+                    FILES.day == file.day,
+                    FILES.digest == file.digest,
+                ):
                     raise _overtaken() from None
             self._note(file, error.problem)
             return ()

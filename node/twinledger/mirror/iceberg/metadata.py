@@ -117,7 +117,10 @@ class Table:
         time_id = self._schema.find_field("time").field_id
         spec = PartitionSpec(PartitionField(time_id, 1000, DayTransform(), "time_day"))
         self._metadata: TableMetadata = new_table_metadata(
-            *(self._schema, spec, UNSORTED_SORT_ORDER, f"{store.url}/{name}"),
+            self._schema,
+            spec,
+            UNSORTED_SORT_ORDER,
+            f"{store.url}/{name}",
             _PROPERTIES | {"format-version": "2"},
             uuid5(UUID(lake_id), name),
         )

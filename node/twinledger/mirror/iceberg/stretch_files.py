@@ -134,8 +134,9 @@ def _day(from_us: int, stretches: Sequence[Stretch]) -> _Day:
 
 
 def _groups(connection: Connection, day: _Day) -> Iterator[_Group]:
-    of_day = FILES.table_name == PUBLIC_SAMPLES, FILES.day == day.from_us // DAY_US
-    listed = read_files(connection, *of_day)
+    listed = read_files(
+        connection, FILES.table_name == PUBLIC_SAMPLES, FILES.day == day.from_us // DAY_US
+    )
     if any(lake_file.damaged for lake_file in listed):
         raise damaged(day.from_us, "must be written again")
     for file in listed:

@@ -348,12 +348,17 @@ def stored_totals(view: View, keys: Sequence[TotalsKey]) -> list[Totals]:
     periods = of_periods(keys, view.state.get)
     (twin_id, series, _), whole, table = keys[0], combined(periods), schema.totals.c
     subject = f"the totals of {series} of {twin_id}"
-    in_range = (table.from_us >= whole.from_us, table.from_us < whole.to_us)
     hours = select(
         *(func.sum(table[name]) for name in ("count", "numbers", "sum")),
         func.min(table.min),
         func.max(table.max),
-    ).where(table.twin_id == twin_id, table.series == series, table.period == "hour", *in_range)
+    ).where(
+        table.twin_id == twin_id,
+        table.series == series,
+        table.period == "hour",
+        table.from_us >= whole.from_us,
+        table.from_us < whole.to_us,
+    )
     require_figures(whole, view.rows(hours)[0], subject)
     key = SERIES_PREFIX + series
     period = Period(whole.from_us, whole.to_us)

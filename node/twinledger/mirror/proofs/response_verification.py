@@ -134,9 +134,13 @@ def _gap_in_series(series: ProvenSeries, value: Value) -> str:
 def private_totals(view: View, series: ProvenSeries, *, hourly: bool) -> SeriesTotals:
     """Returns proven totals as an answer, after comparing them with the mirror's of that height."""
     proven, name = series.totals, series.record.name
-    period = proven.from_us, proven.to_us
     own = totals.of_series(
-        view.at(series.header.height), series.twin_id, name, *period, hourly=hourly
+        view.at(series.header.height),
+        series.twin_id,
+        name,
+        proven.from_us,
+        proven.to_us,
+        hourly=hourly,
     )
     if any(gap.kind is GapKind.MISSING for gap in (*own.gaps, *series.gaps)):
         own = replace(own, periods=series.hours, warnings=gaps.warnings(series.gaps))

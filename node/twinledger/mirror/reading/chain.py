@@ -282,8 +282,12 @@ def newest_attempt(view: View, number: int) -> ApprovalAttempt | None:
 def _attempts(view: View, query: Select[Any]) -> tuple[ApprovalAttempt, ...]:
     return tuple(
         ApprovalAttempt(
-            *(row.approval, row.executed, row.height, row.block_time_us, row.code),
-            (row.detail or "") if view.visibility.sees_all else "",
+            approval=row.approval,
+            executed=row.executed,
+            height=row.height,
+            block_time_us=row.block_time_us,
+            code=row.code,
+            detail=(row.detail or "") if view.visibility.sees_all else "",
         )
         for row in view.rows(query)
     )

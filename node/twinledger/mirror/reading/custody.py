@@ -133,17 +133,30 @@ def _leg(view: View, row: Any, following: Any) -> Leg:
     last = row if is_last else view.row(query.order_by(_ENTRY.number.desc()).limit(1))
     report = CustodyReport(last.kind, last.note or "", origin_of(last))
     return Leg(
-        *(row.receiver, row.since_us, following and following.since_us, row.kind, origin_of(row)),
-        *(row.number, row.giver, row.note or "", row.reservation or "", row.seen_height),
-        *(row.photo, row.photo_version, row.container, report if last.kind in _REPORTS else None),
+        member=row.receiver,
+        from_us=row.since_us,
+        to_us=following and following.since_us,
+        kind=row.kind,
+        origin=origin_of(row),
+        entry=row.number,
+        giver=row.giver,
+        note=row.note or "",
+        reservation=row.reservation or "",
+        seen_height=row.seen_height,
+        photo=row.photo,
+        photo_version=row.photo_version,
+        container=row.container,
+        report=report if last.kind in _REPORTS else None,
     )
 
 
 def _owners(view: View, twin_ids: Sequence[str]) -> dict[str, list[Any]]:
     update = schema.updates.c
     follows_entry = select(update.version).where(
-        *(update.twin_id == _CHANGE.twin_id, update.height == _CHANGE.height),
-        *(update.version < _CHANGE.version, update.kind.in_(_ENTERING)),
+        update.twin_id == _CHANGE.twin_id,
+        update.height == _CHANGE.height,
+        update.version < _CHANGE.version,
+        update.kind.in_(_ENTERING),
     )
     query = select(schema.changes, follows_entry.exists().label("follows_entry")).where(
         _CHANGE.twin_id.in_(listed_ids(view, twin_ids)),

@@ -245,7 +245,9 @@ def _series(moment: Moment, twin_id: str, last: Value) -> SeriesSummary:
 def _private(moment: Moment, series: ReadableSeries) -> PrivateSummary:
     newest = max(reversed(series.bindings), key=attrgetter("to_us"))
     return PrivateSummary(
-        *(series.key.removeprefix(SERIES_PREFIX), newest.present_readers, newest.keep_days),
+        series.key.removeprefix(SERIES_PREFIX),
+        newest.present_readers,
+        newest.keep_days,
         erased=bool(newest.erased),
         readable=newest not in series.hidden,
         retentions=retentions_of(series.bindings),
@@ -343,5 +345,12 @@ def _policy(view: View, twin_id: str) -> TwinPolicy:
     twin = view.twin(twin_id)
     rules, sign_offs, partial = view.visibility.policy(twin)
     access = view.visibility.access(twin)
-    others = access.policy.fleet_rules, None if access.custodian == twin.owner else access.custodian
-    return TwinPolicy(twin.owner, rules, sign_offs, partial, view.newest_height, *others)
+    return TwinPolicy(
+        owner=twin.owner,
+        rules=rules,
+        sign_offs=sign_offs,
+        partial=partial,
+        height=view.newest_height,
+        fleet_rules=access.policy.fleet_rules,
+        custodian=None if access.custodian == twin.owner else access.custodian,
+    )

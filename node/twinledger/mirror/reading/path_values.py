@@ -62,9 +62,14 @@ def of_twin(view: View, twin_id: str, path: str, time_us: int | None) -> Value |
 def _field(whole: Value, field: str, value: CanonicalValue) -> Value:
     if not field:
         return whole
-    source = whole.time_us, whole.version, whole.origin
     return Field(
-        whole.key + field, value, *source, segment_height=whole.segment_height, whole=whole
+        key=whole.key + field,
+        value=value,
+        time_us=whole.time_us,
+        version=whole.version,
+        origin=whole.origin,
+        segment_height=whole.segment_height,
+        whole=whole,
     )
 
 

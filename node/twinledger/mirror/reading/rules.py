@@ -206,7 +206,8 @@ def _summary(view: View, head: Row[Any], newest: int, wanted: int = 0) -> RuleSu
     )
     pinned = schema.followed_rules.c
     followed = select(pinned.twin_id).where(
-        *(pinned.rule == _VERSIONS.rule, pinned.version == _VERSIONS.version),
+        pinned.rule == _VERSIONS.rule,
+        pinned.version == _VERSIONS.version,
         rights.sees(view, pinned.twin_id),
     )
     chosen = or_(

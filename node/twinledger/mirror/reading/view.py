@@ -118,7 +118,11 @@ class View:
         if not reader.valid_at(time_us):
             raise LedgerError(Code.IDENTITY_NOT_VALID, identity)
         return cls(
-            *(connection, Visibility(state, reader, time_us), height, height, history_from),
+            connection,
+            Visibility(state, reader, time_us),
+            height,
+            height,
+            history_from,
             has_private_series=bool(has_private),
             lake_access=lake_access,
             moved_before_us=moved_before_us,

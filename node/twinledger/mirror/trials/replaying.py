@@ -315,9 +315,15 @@ class _Replay:
         path = self._rule.path
         report = self._report
         case = Case(
-            *(self._condition, twin_id, {source.column for source in inputs.sources}, self._period),
-            *(cache(partial(_only_target, view, twin_id)), self._limits, report.protocol),
-            *(report.counts, self._work),
+            condition=self._condition,
+            twin_id=twin_id,
+            columns={source.column for source in inputs.sources},
+            period=self._period,
+            related=cache(partial(_only_target, view, twin_id)),
+            limits=self._limits,
+            protocol=report.protocol,
+            counts=report.counts,
+            work=self._work,
         )
         if path and view.visibility.reads(TwinId(twin_id), path):
             first = min((step.update[:2] for step in course.steps if step.update), default=(0, 0))

@@ -72,12 +72,13 @@ def _in_blocks(view: View, stored: Stored) -> TransactionReceipt | None:
     """Returns the receipt in the mirror's blocks, if any; raises Expired if none can come."""
     with suppress_codes(Code.TRANSACTION_NOT_FOUND):
         transaction = chain.transaction(view, stored.transaction.id)
-        position = transaction.transaction_id, transaction.height, transaction.index
         receipt = TransactionReceipt(
-            *position,
-            transaction.outcome,
-            tuple(transaction.events),
-            transaction.block_time_us,
+            transaction_id=transaction.transaction_id,
+            height=transaction.height,
+            index=transaction.index,
+            outcome=transaction.outcome,
+            events=tuple(transaction.events),
+            block_time_us=transaction.block_time_us,
             firings=transaction.firings,
         )
         return replace(receipt, approvals=approval_runs(transaction.events, ()))

@@ -78,7 +78,9 @@ class Format[Target]:
             started = time.monotonic()
             logger.warning(
                 "migrating %s to version %d, which earlier releases cannot open: %s",
-                *(name, new, migration.summary),
+                name,
+                new,
+                migration.summary,
             )
             with transaction(new) as target:
                 migration.run(target, _logged_progress(name))

@@ -59,8 +59,11 @@ def follow_other_chain(work: Work) -> None:
         manifest.run(
             "UPDATE days SET checked_root = x'', sealed = 0, dispute = '', source_seal = 0"
         )
-        block = work.seen.block_height, work.seen.block_hash
-        manifest.run("UPDATE lake SET block_height = ?, block_hash = ?", *block)
+        manifest.run(
+            "UPDATE lake SET block_height = ?, block_hash = ?",
+            work.seen.block_height,
+            work.seen.block_hash,
+        )
         manifest.next_version()
 
 

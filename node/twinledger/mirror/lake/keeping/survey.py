@@ -49,8 +49,12 @@ class Survey:
                         self._note_day(DayId(*split_day_key(key)), Day.decode(raw))
                     else:
                         self._note_collection(StoredState(connection), Collection.decode(raw))
-                block = work.seen.block_height, work.seen.block_hash, work.member
-                manifest.run("UPDATE lake SET block_height = ?, block_hash = ?, member = ?", *block)
+                manifest.run(
+                    "UPDATE lake SET block_height = ?, block_hash = ?, member = ?",
+                    work.seen.block_height,
+                    work.seen.block_hash,
+                    work.member,
+                )
                 self._note_height(work.seen.block_height)
             self.height = work.seen.block_height
 

@@ -135,7 +135,9 @@ def of_private(view: View, change: Correction) -> CorrectedSample:
     twin_id, key = change.series.twin_id, change.series.key
     eras = view.once((units.Era, twin_id, key), partial(units.eras_of, view, twin_id, key))
     return CorrectedSample(
-        *(twin_id, key.removeprefix(SERIES_PREFIX), change.time_us),
+        twin_id,
+        key.removeprefix(SERIES_PREFIX),
+        change.time_us,
         old=large_values.decode(view, change.old_json),
         new=large_values.decode(view, change.json, change.number),
         withdrawn=change.withdrawn,

@@ -58,7 +58,7 @@ def rank(
     """Does what `ranking.rank` does, with only those numbers that a holding lets count."""
     if not holding:
         return ranking.rank(
-            *(view, path, where), from_us=from_us, to_us=to_us, by=by, ascending=ascending,
+            view, path, where, from_us=from_us, to_us=to_us, by=by, ascending=ascending,
             limit=limit, unit=unit, counter_kind=counter_kind,
         )  # fmt: skip
     check_limit(limit, ranking.RANKED_MAX)
@@ -82,8 +82,15 @@ def rank(
     for gap, twin_ids in lacking.items():  # a member's figures are of all its twins
         gaps.check_figures(view, [gap], twin_ids if holding.group_by else twin_ids & ranked)
     absentees = Absentees(
-        *(view, path, held, period, holders, figures.boolean, ranked.intersection),
-        *(figures.private, _without_figures(figures, ranked, lacking)),
+        view=view,
+        path=path,
+        where=held,
+        period=period,
+        holders=holders,
+        boolean=figures.boolean,
+        ranked_among=ranked.intersection,
+        private=figures.private,
+        known=_without_figures(figures, ranked, lacking),
     )
     unranked = absentees.find(len(ranked))
     warnings += (*absentees.warnings(unranked), *absentees.renamed_warning())
@@ -99,9 +106,14 @@ def rank(
     first = sorted(twins, key=lambda group_key: order(group_key, twins[group_key]))[:limit]
     leading = sorted(members, key=lambda group_key: order(group_key, members[group_key]))
     return Ranking(
-        tuple(_twin(view, every[group_key], entries) for group_key in first),
-        *(len(twins), view.height, unit, warnings, unranked, merged(lacking)),
-        tuple(
+        twins=tuple(_twin(view, every[group_key], entries) for group_key in first),
+        total=len(twins),
+        height=view.height,
+        unit=unit,
+        warnings=warnings,
+        unranked=unranked,
+        gaps=merged(lacking),
+        members=tuple(
             _member({share: entries[share] for share in members[group_key]})
             for group_key in leading
         ),
@@ -250,21 +262,32 @@ def _as_recorded(parts: Sequence[RankedTwin], count: int) -> Unconverted | None:
     if len(parts) == 1 or not any(twin.unconverted for twin in parts):
         return parts[0].unconverted
     own = [
-        twin.unconverted or Unconverted((twin.unit,), twin.min, twin.max, twin.sum, twin.mean)
+        twin.unconverted
+        or Unconverted(units=(twin.unit,), min=twin.min, max=twin.max, sum=twin.sum, mean=twin.mean)
         for twin in parts
     ]
     units = {name: None for part in own for name in part.units}
     total = sum(part.sum for part in own)
-    extremes = min(part.min for part in own), max(part.max for part in own)
-    return Unconverted(tuple(units), *extremes, total, total / max(count, 1))
+    return Unconverted(
+        units=tuple(units),
+        min=min(part.min for part in own),
+        max=max(part.max for part in own),
+        sum=total,
+        mean=total / max(count, 1),
+    )
 
 
 def _member(entries: Mapping[Share, Entry]) -> RankedMember:
     whole = _total(entry.figures for entry in entries.values())
     return RankedMember(
-        min(entries).member,
-        len({entry.twin_id for entry in entries}),
-        *(whole.count, whole.min, whole.max, whole.sum, whole.mean, whole.increase),
-        min(entry.twin_id for entry in entries.values() if entry.figures.min == whole.min),
-        min(entry.twin_id for entry in entries.values() if entry.figures.max == whole.max),
+        member=min(entries).member,
+        twins=len({entry.twin_id for entry in entries}),
+        count=whole.count,
+        min=whole.min,
+        max=whole.max,
+        sum=whole.sum,
+        mean=whole.mean,
+        increase=whole.increase,
+        min_twin=min(entry.twin_id for entry in entries.values() if entry.figures.min == whole.min),
+        max_twin=min(entry.twin_id for entry in entries.values() if entry.figures.max == whole.max),
     )

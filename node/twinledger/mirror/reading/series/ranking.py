@@ -409,8 +409,13 @@ class Figures(NamedTuple):
         """Returns an entry in a unit, and the doubts about its increase."""
         twin_id, key, figures, own, unconverted = entry
         if {era.unit for era in used} - {"", unit}:
-            recorded = figures.min, figures.max, figures.sum, figures.mean
-            unconverted = Unconverted(tuple(era.unit for era in used), *recorded)
+            unconverted = Unconverted(
+                units=tuple(era.unit for era in used),
+                min=figures.min,
+                max=figures.max,
+                sum=figures.sum,
+                mean=figures.mean,
+            )
         period = self.period
         doubts = buckets.Doubts()
         numbers = Numbers(self.view, key, self.boolean)

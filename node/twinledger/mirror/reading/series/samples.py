@@ -194,8 +194,13 @@ def _public_entries(
 
     def sample(row: Row[Any], eras: Sequence[units.Era], marks: tuple[bool, bool]) -> Sample:
         return Sample(
-            *(row.time_us, value_of(row), row.version, tuple(row.authors.split())),
-            *(row.block_time_us, row.block_time_us - row.time_us > arrivals.LATE_US, *marks),
+            row.time_us,
+            value_of(row),
+            row.version,
+            tuple(row.authors.split()),
+            row.block_time_us,
+            row.block_time_us - row.time_us > arrivals.LATE_US,
+            *marks,
             unit=units.unit_at(eras, row.version),
             corrected_version=row.corrected,
         )
@@ -211,8 +216,13 @@ def _private_sample(
     value = latest.value_of(log.view, log.series, row)
     recorded_us = log.origin(row).block_time_us
     return Sample(
-        *(row.time_us, value.value, 0, value.origin.authors),
-        *(recorded_us, recorded_us - row.time_us > arrivals.LATE_US, *marks),
+        row.time_us,
+        value.value,
+        0,
+        value.origin.authors,
+        recorded_us,
+        recorded_us - row.time_us > arrivals.LATE_US,
+        *marks,
         unit=units.unit_at(eras, None, row.height),
         segment_height=row.height,
         corrected_height=value.corrected_height,
@@ -224,8 +234,11 @@ def _with_values_and_authors(view: View, rows: Rows, twin_id: str, key: str) -> 
     update = alias(schema.updates, "page")
 
     def of_update(name: str) -> Sql:
-        same = update.c.twin_id == twin_id, update.c.version == table.c.version
-        looked_up = select(update.c[name]).where(*same).scalar_subquery()
+        looked_up = (
+            select(update.c[name])
+            .where(update.c.twin_id == twin_id, update.c.version == table.c.version)
+            .scalar_subquery()
+        )
         return (looked_up if is_series(key) else table.c[name]).label(name)
 
     json: Sql = table.c.json
@@ -241,9 +254,17 @@ def _with_values_and_authors(view: View, rows: Rows, twin_id: str, key: str) -> 
         )
         authors = func.coalesce(correctors.scalar_subquery(), authors).label("authors")
         corrected = version.label("corrected")
-    source = authors, of_update("block_time_us"), corrected
-    value = table.c.number, json.label("json"), large.label("large")
-    return rows.of(twin_id, *arrivals.columns(rows), *rows.order()[2:], *value, *source)
+    return rows.of(
+        twin_id,
+        *arrivals.columns(rows),
+        *rows.order()[2:],
+        table.c.number,
+        json.label("json"),
+        large.label("large"),
+        authors,
+        of_update("block_time_us"),
+        corrected,
+    )
 
 
 def chart(

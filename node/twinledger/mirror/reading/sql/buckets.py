@@ -84,8 +84,15 @@ def joined(one: Bucket, other: Bucket) -> Bucket:
     """Returns a bucket with the count, min, max, sum and mean of two."""
     count = one.count + other.count
     total = one.sum + other.sum
-    extremes = min(one.min, other.min), max(one.max, other.max)
-    return Bucket(one.from_us, one.to_us, count, *extremes, total, total / count)
+    return Bucket(
+        from_us=one.from_us,
+        to_us=one.to_us,
+        count=count,
+        min=min(one.min, other.min),
+        max=max(one.max, other.max),
+        sum=total,
+        mean=total / count,
+    )
 
 
 def _with_private(
@@ -196,8 +203,13 @@ def _statement(
     order = rows.order()
     of_bucket = rows.of(twin_id, number).where(time_us >= _bound("start"), time_us < _bound("end"))
     ends = (of_bucket.order_by(*by).limit(1) for by in (order, [column.desc() for column in order]))
-    figures = func.sum(counts), func.min(minima), func.max(maxima), func.sum(sums)
-    return select(*figures, *(end.scalar_subquery() for end in ends))
+    return select(
+        func.sum(counts),
+        func.min(minima),
+        func.max(maxima),
+        func.sum(sums),
+        *(end.scalar_subquery() for end in ends),
+    )
 
 
 def in_unit(bucket: Bucket, change: Conversion) -> Bucket:

@@ -157,8 +157,15 @@ async def correct_sample(write: Write, body: bodies.NewCorrection) -> Response:
         refuse("time", "it is missing")
     if body.withdrawn == (body.value is not None):
         refuse("", 'give either a value or "withdrawn": true')
-    sample = write.twin_id, body.series, time_us, body.value
-    action = twins.correct(*sample, reason=body.reason, old=body.old, withdrawn=body.withdrawn)
+    action = twins.correct(
+        write.twin_id,
+        body.series,
+        time_us,
+        body.value,
+        reason=body.reason,
+        old=body.old,
+        withdrawn=body.withdrawn,
+    )
     return await _change(write, action)
 
 
@@ -231,8 +238,14 @@ async def hand_twin_over(write: Write, body: bodies.NewCustodian) -> Response:
     """
     time_us = time_us_of("time", body.time, body.time_us)
     link = body.relationship
-    terms = time_us, body.note, body.with_parts, escape_relationship(link)
-    request = HandOverRequest(write.twin_id, body.receiver, *terms)
+    request = HandOverRequest(
+        twin_id=write.twin_id,
+        receiver=body.receiver,
+        at=time_us,
+        note=body.note,
+        with_parts=body.with_parts,
+        relationship=escape_relationship(link),
+    )
     photo = body.photo and escape_path(body.photo)
     return await _change(write, custody.hand_over(write.actor.identity, request, photo))
 
@@ -268,8 +281,13 @@ async def close_alarms(write: Write, body: bodies.AlarmsToClose) -> Response:
 @write_route("POST /approvals/{number}/approve", bodies.Approving, {"hash": _HASH})
 async def approve(write: Write, body: bodies.Approving) -> Response:
     """Approves what you have read. The last approval that is needed executes it."""
-    approval = mirror_of(write.request), write.number, body.hash
-    action = agreements.approve(*approval, seen=body.seen, reservation=body.reservation)
+    action = agreements.approve(
+        mirror_of(write.request),
+        write.number,
+        body.hash,
+        seen=body.seen,
+        reservation=body.reservation,
+    )
     return answer(await run(write, action))
 
 

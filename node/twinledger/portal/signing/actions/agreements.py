@@ -95,8 +95,13 @@ def close_alarm(
     """Closes a twin's alarms of one name, up to the one that has a version."""
 
     async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
-        names = escape_twin_id(twin_id), escape_path(name)
-        request = ClosingRequest(*names, through_version, reason, seen_at)
+        request = ClosingRequest(
+            twin_id=escape_twin_id(twin_id),
+            name=escape_path(name),
+            through_version=through_version,
+            reason=reason,
+            seen_at=seen_at,
+        )
         return [(await closing(writer_of(ledger), request, None))[0]]
 
     return Action(build)

@@ -232,8 +232,14 @@ def correct(
 
     def corrector(ledger: Ledger) -> SeriesCorrector:
         writer = writer_of(ledger)
-        names = (escape_twin_id(twin_id), escape_path(series))
-        return SeriesCorrector(writer.session, writer, writer.reads, *names, reason)
+        return SeriesCorrector(
+            session=writer.session,
+            writer=writer,
+            reads=writer.reads,
+            twin_id=escape_twin_id(twin_id),
+            series=escape_path(series),
+            reason=reason,
+        )
 
     async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
         changes = (await corrector(ledger).run(wanted, dry_run=True, refuses=True)).changes
@@ -317,8 +323,14 @@ def transfer(
     """Transfers a twin with the rules that follow it. It works only through `ask_approval`."""
 
     async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
-        sale = escape_twin_id(twin_id), new_owner, None, expected_version
-        operation = await prepare_transfer(session_of(ledger), *sale, None)
+        operation = await prepare_transfer(
+            session_of(ledger),
+            escape_twin_id(twin_id),
+            new_owner,
+            rules=None,
+            expected_version=expected_version,
+            timeout_seconds=None,
+        )
         operation.transfer_twin.keeps_custody = keep_custody
         return [operation]
 

@@ -102,7 +102,11 @@ def value_of(view: View, series: ReadableSeries, row: Logged) -> Value:
     value = large_values.decode(view, row.json, row.number)
     corrector = log.corrector(row)
     return Value(
-        *(series.key, value, row.time_us, None, corrector or log.origin(row)),
+        key=series.key,
+        value=value,
+        time_us=row.time_us,
+        version=None,
+        origin=corrector or log.origin(row),
         segment_height=row.height,
         corrected_height=corrector.height if corrector else 0,
     )
