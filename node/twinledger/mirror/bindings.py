@@ -176,8 +176,9 @@ def _written_us(view: View, twin_id: str, path: str) -> int:
                 name=name
             )
         if (row := view.row(query.filter_by(twin_id=twin_id))) is not None:
-            has_own_time = minds_age and row[1] is not None and not is_rule_version(row[2])
-            return old_data.alive_us(row[1], row[0]) if has_own_time else int(row[0])
+            block_time_us, own_us, authors = row
+            has_own_time = minds_age and own_us is not None and not is_rule_version(authors)
+            return old_data.alive_us(own_us, block_time_us) if has_own_time else int(block_time_us)
     return 0
 
 

@@ -277,9 +277,8 @@ def _find_blind(view: View, subjects: Sequence[_Subject]) -> None:
             access.unreadable(view, source, subject.store.head) for source in inputs.sources
         ):
             subject.blind = [(0, END_US, _UNDER_WAY)]  # its periods are the times of hidden samples
-    following = nearest(
-        view, [stretch[3] for stretch in lost], 1
-    )  # a hidden value holds until then
+    # A hidden value holds until the following reading.
+    following = nearest(view, [lookup for *_, lookup in lost], 1)
     for (subject, from_us, reason, _), later in zip(lost, following, strict=True):
         subject.blind.append((from_us, later[0][0] if later else END_US, reason))
 
@@ -291,11 +290,10 @@ def _find_samples(view: View, subjects: Sequence[_Subject]) -> None:
         for source in (subject.inputs.sources if subject.inputs else ())
         if is_series(source.key)
     ]
+    lookups = [lookup for _, lookup in wanted]
     for count in (1, -1):
-        for (asker, _), own in zip(
-            wanted, nearest(view, [request[1] for request in wanted], count), strict=True
-        ):
-            asker.times_us += [reading[0] for reading in own]
+        for (subject, _), own in zip(wanted, nearest(view, lookups, count), strict=True):
+            subject.times_us += [time_us for time_us, *_ in own]
 
 
 def _find_blanks(view: View, subjects: Sequence[_Subject]) -> None:
@@ -365,11 +363,12 @@ def _exposure(view: View, subject: _Subject) -> TwinExposure:
                 open_us += max(until_us - max(last_us, part.from_us), 0) if is_open else 0
         held_us, open_us = (held_us, open_us) if has_samples else (held_us + open_us, 0)
         sums.append((count, held_us, open_us, min(gap_us, held_us)))
+    all_held_us = [held for _, held, _, _ in sums]
     return TwinExposure(
         subject.track.twin_id,
         subject.track.rule_version,
         *sums[0],
-        sums[-1][1] if sums[-1][1] != sums[0][1] else None,
+        all_held_us[-1] if all_held_us[-1] != all_held_us[0] else None,
         min(subject.times_us, default=None),
         max(subject.times_us, default=None),
         tuple(sorted(reasons)),

@@ -115,7 +115,9 @@ def _inputs(view: View, twin: TwinRecord, paths: Iterable[str]) -> Iterator[tupl
             ]
             if not targets:
                 pairs = [(twin.twin_id, RELATIONSHIP_PREFIX + name)]
-        yield from (pair for pair in pairs if view.visibility.reads(TwinId(pair[0]), pair[1]))
+        yield from (
+            (holder, key) for holder, key in pairs if view.visibility.reads(TwinId(holder), key)
+        )
 
 
 def optional_paths(rule: Condition) -> set[str]:

@@ -57,7 +57,7 @@ class _Inputs(NamedTuple):
 
 
 @dataclass(slots=True)
-class _Bound:
+class _BindableTwins:
     """The twins that a set of rule versions may bind."""
 
     owners_and_models: set[tuple[str, str]] = field(default_factory=set)
@@ -104,7 +104,7 @@ def outlook(view: View, where: Filter = EVERY_TWIN, limit: int = TROUBLED_MAX) -
     )
 
 
-def _watched(view: View) -> dict[_Inputs, _Bound]:
+def _watched(view: View) -> dict[_Inputs, _BindableTwins]:
     """Groups the versions in force that raise alarms by what they read."""
     version, accepted = schema.rule_versions.c, schema.rule_acceptances.c
     is_accepted = and_(accepted.rule == version.rule, accepted.version == version.version)
@@ -114,7 +114,7 @@ def _watched(view: View) -> dict[_Inputs, _Bound]:
         .join(schema.twin_rules, schema.twin_rules.c.rule == version.rule)
         .where(version.version > schema.twin_rules.c.withdrawn, version.text.contains("raise "))
     )
-    groups = defaultdict[_Inputs, _Bound](_Bound)
+    groups = defaultdict[_Inputs, _BindableTwins](_BindableTwins)
     for rule, number, scope, follows, member in view.rows(query):
         condition = condition_of(view, rule, number)
         if not condition.names:

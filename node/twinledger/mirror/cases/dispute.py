@@ -51,7 +51,7 @@ _LEGS_MAX: Final = 16
 """For a reader who lacks other legs, the readings of this many newest legs are searched."""
 
 
-class Scanned(NamedTuple):
+class ScanResult(NamedTuple):
     """The episodes of a period, and the times of its readings and of the last two before it."""
 
     episodes: list[Episode]
@@ -80,7 +80,7 @@ class Dispute:
     inputs: Inputs
     from_us: int
     to_us: int
-    layers: list[Scanned]
+    layers: list[ScanResult]
     choices: list[str]
     left_out: list[str]
 
@@ -170,7 +170,7 @@ def _require_samples(scope: Scope, inputs: Inputs) -> None:
             raise LedgerError(Code.HEIGHT_NOT_REACHED, detail, next_step="Try again in a moment.")
 
 
-def scan(view: View, inputs: Inputs, from_us: int, to_us: int, *, as_recorded: bool) -> Scanned:
+def scan(view: View, inputs: Inputs, from_us: int, to_us: int, *, as_recorded: bool) -> ScanResult:
     """Returns what the mirror finds in a period, up to the readings that one file can have."""
     request = readings.Request(inputs, from_us, to_us, as_recorded)
     loaded, end_us = _load(view, request)
@@ -179,12 +179,12 @@ def scan(view: View, inputs: Inputs, from_us: int, to_us: int, *, as_recorded: b
     held = [
         episode for episode in episodes_of(inputs.condition, pieces) if episode.state == State.HELD
     ]
-    sampled = (
-        reading
-        for reading in loaded
-        if is_series(reading[1]) and reading[3] and reading[2] is not None
-    )
-    return Scanned(held, [reading[0] for reading in sampled])
+    times_us = [
+        time_us
+        for time_us, column, value, height in loaded
+        if is_series(column) and height and value is not None
+    ]
+    return ScanResult(held, times_us)
 
 
 def _load(view: View, request: readings.Request) -> tuple[list[Reading], int]:
@@ -198,9 +198,9 @@ def _load(view: View, request: readings.Request) -> tuple[list[Reading], int]:
     request = request._replace(inputs=replace(request.inputs, sources=sources))
     ((public, last_us),) = readings.load(view, [request], READINGS_MAX)
     loaded += (
-        reading
-        for reading in public
-        if any(a <= reading[0] < b for a, b, _ in lost.get(reading[1], ()))
+        (time_us, column, value, height)
+        for time_us, column, value, height in public
+        if any(start <= time_us < end for start, end, _ in lost.get(column, ()))
     )
     # No such reading holds beyond that time, even if another comes in the very next moment.
     ends = ((column, b, why) for column, own in lost.items() for _, b, why in own)
@@ -209,13 +209,13 @@ def _load(view: View, request: readings.Request) -> tuple[list[Reading], int]:
     return sorted((reading for reading in loaded if reading[0] < end_us), key=itemgetter(0)), end_us
 
 
-def _layers(view: View, inputs: Inputs, period: tuple[int, int]) -> list[Scanned]:
+def _layers(view: View, inputs: Inputs, period: tuple[int, int]) -> list[ScanResult]:
     return [scan(view, inputs, *period, as_recorded=as_recorded) for as_recorded in (False, True)]
 
 
 def _widened(
     view: View, inputs: Inputs, period: tuple[int, int], end: int
-) -> tuple[tuple[int, int], list[Scanned]] | None:
+) -> tuple[tuple[int, int], list[ScanResult]] | None:
     """Moves one end until it cuts no episode. A verifier counts a cut one, however short."""
     from_us, to_us = period
     for by_us in (hour * HOUR_US for hour in _WIDER_HOURS):

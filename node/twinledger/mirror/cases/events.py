@@ -33,7 +33,7 @@ _WITH_PROPERTIES: Final = ("create_twin", "update_twin", "migrate_twin")
 _WITH_SAMPLES: Final = ("record", "recount_samples", "correct_samples")
 
 
-class Accompanying(Enum):
+class AllowedExtras(Enum):
     """The things that may come along with an operation."""
 
     ANY = auto()
@@ -43,7 +43,7 @@ class Accompanying(Enum):
 
 
 def update_piece(
-    scope: Scope, draft: Draft, twin_id: str, version: int, accompanying: Accompanying
+    scope: Scope, draft: Draft, twin_id: str, version: int, accompanying: AllowedExtras
 ) -> Piece | str:
     """Returns the effect or transaction that gave a twin a version, or why it is left out."""
     row = readable.transaction(scope.view, twin_id, version)
@@ -58,7 +58,7 @@ def update_piece(
         operations = [EffectRecord.decode(raw).operation()]
     else:
         operations = [*operation_messages(signed_transactions.split(row.signed).body)]
-    if accompanying is Accompanying.CHOSEN:
+    if accompanying is AllowedExtras.CHOSEN:
         for operation in operations:
             if reason := _why_unchosen(scope, operation, row.block_time_us):
                 return reason
@@ -119,7 +119,11 @@ def _why_unchosen(scope: Scope, operation: Operation, block_time_us: int) -> str
 
 
 def update_queue(
-    scope: Scope, draft: Draft, rows: Sequence[Row[Any]], accompanying: Accompanying, total: int = 0
+    scope: Scope,
+    draft: Draft,
+    rows: Sequence[Row[Any]],
+    accompanying: AllowedExtras,
+    total: int = 0,
 ) -> Queue[Row[Any]]:
     """Returns the updates of the case's twin that have the `version` of `rows`."""
 
@@ -218,11 +222,11 @@ def creation(scope: Scope, draft: Draft) -> Queue[Row[Any]]:
     """Returns the creation, if it lies in the period."""
     table = readable.updates(scope.view, scope.twin_id)
     query = select(table.c.version).where(table.c.version == 1, scope.during(table))
-    return update_queue(scope, draft, scope.view.rows(query), Accompanying.CHOSEN)
+    return update_queue(scope, draft, scope.view.rows(query), AllowedExtras.CHOSEN)
 
 
 def _queue(scope: Scope, draft: Draft, table: Subquery, group: str, where: Sql) -> Queue[Row[Any]]:
     time_us = event_time(table).label("time_us")
     query = select(table.c.version, table.c.height, time_us, table.c[group]).where(where)
     rows, total = scope.from_both_ends(query, group)
-    return update_queue(scope, draft, rows, Accompanying.ANY, total)
+    return update_queue(scope, draft, rows, AllowedExtras.ANY, total)

@@ -61,7 +61,7 @@ def excursion_case(
     scope: Scope, dispute: Dispute, prover: Prover, progress: OnProgress, ask: AskNode | None
 ) -> Case:
     """Returns the verified evidence for the alarm of a request."""
-    building = _Building(scope, dispute, prover)
+    building = _ClaimBuilder(scope, dispute, prover)
     progress("Choosing the evidence", 0, 0)
     building.add_readings(ask)
     building.add_clause()
@@ -74,7 +74,7 @@ def excursion_case(
     return Case(scope.twin_id, proof, notes)
 
 
-class _Wanted(NamedTuple):
+class _KeysToProve(NamedTuple):
     """The keys to prove of one state: in the twin's tree, even if absent, and only if present."""
 
     leaves: list[str]
@@ -82,7 +82,7 @@ class _Wanted(NamedTuple):
     present: list[bytes]
 
 
-class _Building:
+class _ClaimBuilder:
     """The claim while it grows. Its states are proven last, from the oldest to the newest.
 
     An old state is derived from the blocks before it, and in that order each is read only once.
@@ -102,7 +102,7 @@ class _Building:
         self._hours: dict[int, PeriodRecord] = {}
         self._public = b""
         self._first_heights = list[int]()
-        self._wanted = defaultdict[int, _Wanted](lambda: _Wanted([], [], []))
+        self._wanted = defaultdict[int, _KeysToProve](lambda: _KeysToProve([], [], []))
         self._last = self._wanted[scope.newest]
 
     def _main_series(self) -> str:
@@ -225,7 +225,8 @@ class _Building:
             row.time_us >= from_us, row.time_us < to_us, row.height <= newest, readable.counts(row)
         )
         rows = sorted(
-            self._view.rows(query), key=lambda sample: (sample[0] // HOUR_US, sample[1], sample[2])
+            self._view.rows(query),
+            key=lambda sample: (sample.time_us // HOUR_US, sample.version, sample.position),
         )
         is_short = len(rows) < sum(hour.samples for hour in self._hours.values())
         if is_short and self._view.history_from > 1:

@@ -13,7 +13,7 @@ from twinledger.core.proofs.wording.phrases import name, some
 from twinledger.mirror.alarms.work_orders import STATUS, created_models
 from twinledger.mirror.cases import readable
 from twinledger.mirror.cases.draft import Draft, Piece, Queue
-from twinledger.mirror.cases.events import MISSING, Accompanying, update_piece
+from twinledger.mirror.cases.events import MISSING, AllowedExtras, update_piece
 from twinledger.mirror.cases.scope import LISTED_MAX, Scope, named
 from twinledger.mirror.cases.states import STATES, States, dated
 from twinledger.mirror.reading import incoming
@@ -105,7 +105,7 @@ class Related:
         def piece_of(link: Row[Any]) -> Piece | str:
             piece = self._linked(draft, states, link, [STATUS])
             if not isinstance(piece, str):
-                made = update_piece(self._scope, draft, link.other_id, 1, Accompanying.ANY)
+                made = update_piece(self._scope, draft, link.other_id, 1, AllowedExtras.ANY)
                 if not isinstance(made, str) and draft.cost(made) > _CREATION_BYTES_MAX:
                     made = "the same transaction has too much else"
                 if isinstance(made, str):
@@ -124,7 +124,7 @@ class Related:
             piece = self._linked(draft, states, link, scope.keys)
             if not isinstance(piece, str) and link.next_version and scope.has(link.next_time_us):
                 ended = update_piece(
-                    scope, draft, link.source_id, link.next_version, Accompanying.CHOSEN
+                    scope, draft, link.source_id, link.next_version, AllowedExtras.CHOSEN
                 )
                 if isinstance(ended, str):
                     scope.left_out.append(f"The removal of some parts: {ended}.")
@@ -147,7 +147,7 @@ class Related:
                 updates.append((link.source_id, link.next_version))
         return Queue(
             [*dict.fromkeys(updates)],
-            lambda update: update_piece(scope, draft, *update, Accompanying.CHOSEN),
+            lambda update: update_piece(scope, draft, *update, AllowedExtras.CHOSEN),
         )
 
     def _linked(
@@ -197,7 +197,7 @@ class Related:
         included = {slot.holder for slot, _ in draft.records("twin")}
         if ids := self._ids(self._is_order, ~self._goes_on) - included:
             yield (
-                f"Work orders that were finished before the period: {_some(ids)}."
+                f"Work orders that were finished before the period: {_name_list(ids)}."
                 " An earlier beginning includes them."
             )
         ids = self._ids(self._has_status, ~self._is_order, self._goes_on)
@@ -205,7 +205,7 @@ class Related:
             ids -= {row.other_id for row in self.parts}
         if ids:
             yield (
-                f"The status of related twins that may be work orders: {_some(ids)}."
+                f"The status of related twins that may be work orders: {_name_list(ids)}."
                 " To include it, ask for the parts, and name status among the values."
             )
         if not self._has_all:
@@ -217,7 +217,7 @@ class Related:
         return {twin_id for (twin_id,) in self._scope.view.rows(query.limit(LISTED_MAX))}
 
 
-def _some(twin_ids: set[str]) -> str:
+def _name_list(twin_ids: set[str]) -> str:
     listed = some([name(twin_id) for twin_id in sorted(twin_ids)])
     return f"{listed} or so" if len(twin_ids) == LISTED_MAX else listed
 

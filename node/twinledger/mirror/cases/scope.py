@@ -165,7 +165,7 @@ def choose_values(scope: Scope, part_ids: Sequence[str]) -> None:
             scope.left_out.append(
                 f"{named(rest)}: a file has at most {VALUES_MAX} values. Name those that you need."
             )
-    once_public = [key for key in private if _matching(key, chosen)]
+    once_public = [key for key in private if _keys_at(key, chosen)]
     advice = "Only the proof of one property discloses a private value."
     if rest := [key for key in private if key not in once_public]:
         scope.left_out.append(f"{named(rest)}: private. {advice}")
@@ -197,8 +197,8 @@ def _named_keys(
     chosen = []
     secret = list[str]()
     for name in scope.request.values:
-        keys = _matching(name, known)
-        hidden = _matching(name, private)
+        keys = _keys_at(name, known)
+        hidden = _keys_at(name, private)
         if not keys and not hidden:
             raise _no_such_value(scope, name, [*known, *private])
         chosen += keys
@@ -216,7 +216,7 @@ def _candidates(name: str) -> list[str]:
     return [prefix + escape_path(name) for prefix in ("reported/", SERIES_PREFIX)]
 
 
-def _matching(name: str, keys: Iterable[str]) -> list[str]:
+def _keys_at(name: str, keys: Iterable[str]) -> list[str]:
     """Returns the keys at a name, and those below it."""
     prefixes = tuple(f"{candidate}/" for candidate in _candidates(name))
     return [key for key in keys if f"{key}/".startswith(prefixes)]

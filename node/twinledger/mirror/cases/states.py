@@ -19,7 +19,7 @@ from twinledger.core.twins.series.totals import TOTALS, PeriodRecord
 from twinledger.core.twins.state_kinds import read_leaf
 from twinledger.mirror.cases import readable
 from twinledger.mirror.cases.draft import Draft, Piece, Queue
-from twinledger.mirror.cases.events import Accompanying, update_queue
+from twinledger.mirror.cases.events import AllowedExtras, update_queue
 from twinledger.mirror.cases.readable import BLOCKS, MODEL, OWNER
 from twinledger.mirror.cases.scope import LARGER, Scope, event_time, named
 from twinledger.mirror.reading.answers import is_series
@@ -273,7 +273,7 @@ def _removals(scope: Scope, draft: Draft, key: str) -> Queue[Row[Any]]:
     query = select(changes.c.version, changes.c.height, changes.c.time_us)
     query = query.where(changes.c.removed, scope.during(changes))
     rows, total = scope.from_both_ends(query)
-    return update_queue(scope, draft, rows, Accompanying.CHOSEN, total)
+    return update_queue(scope, draft, rows, AllowedExtras.CHOSEN, total)
 
 
 def _migrations(scope: Scope, end: int) -> list[tuple[Row[Any], Row[Any]]]:

@@ -17,7 +17,7 @@ from twinledger.core.twins.series.range_totals import PERIODS_MAX
 from twinledger.core.twins.series.totals import CALENDAR_END_US, Period, TotalsKey, periods_at
 from twinledger.mirror.cases import readable
 from twinledger.mirror.cases.draft import Draft, Piece, Queue
-from twinledger.mirror.cases.events import Accompanying, update_queue
+from twinledger.mirror.cases.events import AllowedExtras, update_queue
 from twinledger.mirror.cases.scope import LARGER, LISTED_MAX, Scope
 from twinledger.mirror.reading.sql.old_samples import (
     Need,
@@ -248,7 +248,7 @@ class SeriesTotals:
         )
         rows = scope.view.rows(query.order_by(row.time_us.desc()).limit(SPARSE_MAX + 1))
         versions = [*dict.fromkeys(rows)] if len(rows) <= SPARSE_MAX else []
-        return update_queue(scope, self._draft, versions, Accompanying.CHOSEN)
+        return update_queue(scope, self._draft, versions, AllowedExtras.CHOSEN)
 
     def choices(self) -> Iterator[str]:
         """Yields a sentence if the totals or their corrections reach beyond the period."""

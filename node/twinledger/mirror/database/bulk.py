@@ -38,7 +38,7 @@ def upsert(connection: Connection, table: Table, rows: Sequence[Values]) -> None
     """Adds or replaces rows. No key may occur twice among them."""
     if not rows:
         return
-    replacing = _replacing(table)
+    replacing = _upsert_clause(table)
     if is_sqlite(connection):
         _insert_into_sqlite(connection, table, rows, replacing)
         return
@@ -146,7 +146,7 @@ def _insert_into_sqlite(
 
 
 @cache
-def _replacing(table: Table) -> str:
+def _upsert_clause(table: Table) -> str:
     others = (column.name for column in table.columns if not column.primary_key)
     assignments = ", ".join(f'"{name}" = excluded."{name}"' for name in others)
     action = f"UPDATE SET {assignments}" if assignments else "NOTHING"

@@ -155,11 +155,11 @@ def batches_of_day(connection: Connection, day_us: int) -> Iterator[list[Stretch
     """Yields a day's stretches in batches, each with whole hours of series."""
     ids = select(_IDS.series_id).order_by(_IDS.series_id).limit(100)
     previous = 0
-    while some := connection.scalars(ids.where(_IDS.series_id > previous)).all():
+    while series_ids := connection.scalars(ids.where(_IDS.series_id > previous)).all():
         # By hour, because the series of one hour often share their transactions.
-        stretches = _stretches(connection, some, day_us, DAY_US)
+        stretches = _stretches(connection, series_ids, day_us, DAY_US)
         yield from _batches(sorted(stretches, key=attrgetter("hour_us", "series_id")))
-        previous = some[-1]
+        previous = series_ids[-1]
 
 
 def name_of(connection: Connection, series_id: int) -> Values:

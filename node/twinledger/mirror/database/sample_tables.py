@@ -40,7 +40,7 @@ def store_samples(connection: Connection, samples: Sequence[Values]) -> None:
         return
     runs = [(key, list(run)) for key, run in groupby(samples, itemgetter(0, 1))]
     stored = bulk.rows_by_key(connection, schema.series_ids, list({key for key, _ in runs}))
-    ids = {row[:2]: row[2] for row in stored}
+    ids = {(twin_id, series): series_id for twin_id, series, series_id, *_ in stored}
     unused = count((connection.scalar(select(func.max(_IDS.series_id))) or 0) + 1)
     new_ids: list[Values] = []
     rows: list[Values] = []
@@ -166,7 +166,10 @@ class _SamplesOfTime:
             results: list[tuple[bytes, tuple[Values, Values]]] = []
             for change in of_operation:
                 alike = self._alike[sample_bytes(0, value_of(change.old_json))]
-                if not alike or alike[0][1][0] >= version:
+                if not alike:
+                    continue
+                _, (since_version, _) = alike[0]
+                if since_version >= version:
                     continue
                 row, since = alike.pop(0)
                 key = row[: len(_KEY)]

@@ -196,7 +196,7 @@ class Writer:
             versions.replace(connection, heights, blocks)
             self._upkeep.restart()
 
-    def compact(self, progress: compaction.Progress) -> compaction.Compacted:
+    def compact(self, progress: compaction.Progress) -> compaction.CompactionResult:
         """Frees the passing versions that have rows, and stores the trees that are missing."""
         self._upkeep.restart()
         result = compaction.compact(self._transaction, progress)

@@ -93,10 +93,10 @@ class Backlog:
                 self._write(message)
         self._changed.set()
 
-    async def wait(self, seconds: float) -> bool:
+    async def wait(self, timeout_seconds: float) -> bool:
         """Returns whether there is a message, waiting at most that long for one."""
         with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
+            async with asyncio.timeout(timeout_seconds):
                 await self._until(self.__bool__)
         return bool(self)
 

@@ -65,7 +65,7 @@ class BlockIntake:
         self._ledger, self._link = ledger, link
         self._store, self._tracker = store, tracker
         self._backlog = Backlog(folder)
-        self._received: deque[verifying.Received] = deque()
+        self._received: deque[verifying.ReceivedBlock] = deque()
         self._checkpoint = b""
         self._position: Position
         self._assembler: verifying.Assembler
@@ -245,7 +245,7 @@ class BlockIntake:
         self._checkpoint = message.checkpoint or self._checkpoint
         return len(raw) + 1
 
-    async def _append(self, batch: list[verifying.Received]) -> None:
+    async def _append(self, batch: list[verifying.ReceivedBlock]) -> None:
         last = batch[-1].header
         previous = self._position.newest
         proof = await self._prove(last.height)

@@ -54,7 +54,7 @@ class SqlRetention:
         from_us = 0 if self._keep_us is None else max(0, now_us - self._keep_us)
         has_more = True
         while has_more:
-            async with _resting():
+            async with _rest_afterwards():
                 has_more = await self._store.return_samples(from_us)
         if from_us:
             await self._move(from_us)
@@ -67,7 +67,7 @@ class SqlRetention:
             has_more = True
             try:
                 while has_more:
-                    async with _resting():
+                    async with _rest_afterwards():
                         move = await asyncio.to_thread(next, steps, None)
                         has_more = move is not None and await self._store.move_samples(move)
             except LedgerError as error:
@@ -79,7 +79,7 @@ class SqlRetention:
 
 
 @asynccontextmanager
-async def _resting() -> AsyncIterator[None]:
+async def _rest_afterwards() -> AsyncIterator[None]:
     """Rests for as long as a step took, because blocks and queries share the interpreter."""
     start = time.monotonic()
     yield

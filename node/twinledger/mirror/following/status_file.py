@@ -30,7 +30,7 @@ _ERROR_LENGTH_MAX: Final = 300
 
 
 @dataclass(frozen=True, slots=True)
-class Running:
+class RunningStatus:
     """A running mirror's report on itself; `error` is the reason why it or its lake waits."""
 
     url: str
@@ -52,7 +52,7 @@ class StatusFile:
         with errors_naming(folder):
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)
             self._descriptor = self._open()
-        self._written: Running | None = None
+        self._written: RunningStatus | None = None
 
     def __enter__(self) -> Self:
         return self
@@ -86,7 +86,7 @@ class StatusFile:
             outputs.public_url,
             _brief(outputs.public_problem, 2 * _ERROR_LENGTH_MAX),
         )
-        running = Running(
+        running = RunningStatus(
             self._url, os.getpid(), progress.phase, error, triggers, outputs, self._member
         )
         with errors_naming(self._path):
@@ -115,7 +115,7 @@ def _brief(problem: str | None, length_max: int = _ERROR_LENGTH_MAX) -> str | No
     return problem and re.sub("[^ -~]", "?", problem[:length_max])
 
 
-def read_running(folder: Path) -> Running | None:
+def read_running(folder: Path) -> RunningStatus | None:
     """Returns the report of the mirror that runs in a folder, or None; raises CONFIG_INVALID."""
     path = folder / FILE_NAME
     with errors_naming(path), suppress(FileNotFoundError), path.open("rb") as file:
@@ -127,10 +127,10 @@ def read_running(folder: Path) -> Running | None:
     return None
 
 
-def _parse(content: bytes) -> Running:
+def _parse(content: bytes) -> RunningStatus:
     fields = json.loads(content)
     triggers = fields.pop("triggers", None)
     if outputs := fields.pop("outputs", None):
         webhooks = tuple(WebhookReport(**report) for report in outputs.pop("webhooks"))
         outputs = OutputReport(webhooks, **outputs)
-    return Running(**fields, triggers=triggers and TriggerReport(**triggers), outputs=outputs)
+    return RunningStatus(**fields, triggers=triggers and TriggerReport(**triggers), outputs=outputs)

@@ -50,8 +50,8 @@ async def confirm_archived(ledger: Ledger, newest: BlockHeader) -> bool:
     """
     request = pb.ConfirmArchivedRequest(height=newest.height, header_hash=newest.hash())
 
-    async def attempt(node: RemoteNode, seconds: float) -> bool:
-        return (await node.mirror.ConfirmArchived(request, timeout=seconds)).awaited
+    async def attempt(node: RemoteNode, timeout_seconds: float) -> bool:
+        return (await node.mirror.ConfirmArchived(request, timeout=timeout_seconds)).awaited
 
     return await session_of(ledger).ask(attempt)
 

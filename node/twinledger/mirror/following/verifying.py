@@ -26,7 +26,7 @@ BLOCK_BYTES_MAX: Final = 512 << 20
 
 
 @dataclass(frozen=True, slots=True)
-class Received:
+class ReceivedBlock:
     """A block as the node sent it, in one part or several."""
 
     header: BlockHeader
@@ -45,7 +45,7 @@ class Assembler:
     _parts: list[pb.BlockPart] = field(default_factory=list)
     _bytes: int = 0
 
-    def add(self, parts: Iterable[pb.BlockPart]) -> list[Received]:
+    def add(self, parts: Iterable[pb.BlockPart]) -> list[ReceivedBlock]:
         """Returns the blocks that these parts complete.
 
         Raises:
@@ -62,7 +62,7 @@ class Assembler:
             header = BlockHeader.decode(self._parts[0].header)
             if header.height != self.next_height:
                 raise _unproven(f"block {self.next_height} was due and {header.height} came")
-            blocks.append(Received(header, self._parts))
+            blocks.append(ReceivedBlock(header, self._parts))
             self.next_height = header.height + 1
             self._parts = []
             self._bytes = 0
@@ -70,7 +70,7 @@ class Assembler:
 
 
 def verified(
-    batch: Sequence[Received], newest: BlockHeader | None, proven: Proven
+    batch: Sequence[ReceivedBlock], newest: BlockHeader | None, proven: Proven
 ) -> list[CertifiedBlock]:
     """Verifies consecutive blocks, and returns them as the database takes them.
 
@@ -98,7 +98,7 @@ def verified(
     ]
 
 
-def _body(block: Received) -> Body | None:
+def _body(block: ReceivedBlock) -> Body | None:
     if not block.parts[0].HasField("body"):
         return None
     header = block.header
@@ -112,7 +112,7 @@ def _body(block: Received) -> Body | None:
     return Body(transactions, receipts, decode_refusals(body.refusals) if body.refusals else ())
 
 
-def _writes(block: Received) -> dict[bytes, bytes | None] | None:
+def _writes(block: ReceivedBlock) -> dict[bytes, bytes | None] | None:
     if not all(part.HasField("changes") for part in block.parts):
         return None
     return {

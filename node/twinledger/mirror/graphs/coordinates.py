@@ -85,7 +85,8 @@ def preference(key: str) -> tuple[bool, int, bool, str]:
 def _paired(key: str, keys_by_lower: Mapping[str, str]) -> Iterator[Source]:
     parent, _, name = key.lower().rpartition("/")
     for pair in _PAIRS:
-        if name == pair[0] and (partner := keys_by_lower.get(f"{parent}/{pair[1]}")):
+        first_name, second_name = pair
+        if name == first_name and (partner := keys_by_lower.get(f"{parent}/{second_name}")):
             yield Source((key, partner), pair != _PLANE)
 
 
@@ -135,7 +136,8 @@ def _unpacked(value: CanonicalValue) -> tuple[CanonicalValue, CanonicalValue, bo
             fields = {name.lower(): item for name, item in value.items()}
             for pair in _PAIRS:
                 if fields.keys() >= set(pair):
-                    return fields[pair[0]], fields[pair[1]], may_be and pair != _PLANE
+                    first_name, second_name = pair
+                    return fields[first_name], fields[second_name], may_be and pair != _PLANE
     return None, None, False
 
 

@@ -23,7 +23,7 @@ from twinledger.core.ledger.json_form import to_json
 from twinledger.core.ledger.untrusted import printable
 from twinledger.mirror.graphs import layout
 from twinledger.mirror.graphs.answers import DescribedRelationship, Graph, Question
-from twinledger.mirror.graphs.layout import Layered, Link, Point
+from twinledger.mirror.graphs.layout import LayeredLayout, Link, Point
 
 PICTURE_TWINS_MAX: Final = 300
 PICTURE_LINKS_MAX: Final = 1_200
@@ -131,7 +131,9 @@ def picture(graph: Graph, address_of: Callable[[str], str] | None = None) -> str
     for link, name in links.items():
         stroke = key.index(name) if name in key else len(key) - 1
         arrow = _draw_arrow(root, sheet.path(arranged.routes[link]), stroke)
-        _add(arrow, "title").text = printable(f"{twin_name(link[0])} {name} {twin_name(link[1])}")
+        source_id, target_id = link
+        title = f"{twin_name(source_id)} {name} {twin_name(target_id)}"
+        _add(arrow, "title").text = printable(title)
     for twin in twins:
         parent = _add(root, "a", href=address_of(twin.id)) if address_of else _add(root, "g")
         _draw_twin(parent, sheet, twin, arranged.twins[twin.id], chosen=twin.id == graph.twin_id)
@@ -178,7 +180,7 @@ class _Sheet:
     height: float
 
     @classmethod
-    def of(cls, arranged: Layered, top: float) -> "_Sheet":
+    def of(cls, arranged: LayeredLayout, top: float) -> "_Sheet":
         """Returns the narrower arrangement, because pages scroll down better than sideways."""
         points = [*arranged.twins.values(), *chain.from_iterable(arranged.routes.values())]
         along, across = (max((point[axis] for point in points), default=0) for axis in (0, 1))

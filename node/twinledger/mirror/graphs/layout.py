@@ -28,7 +28,7 @@ _ASPECT: Final = 1.4
 
 
 @dataclass(frozen=True, slots=True)
-class Layered:
+class LayeredLayout:
     """Twins in layers. A point is a position along a layer, and that layer; both count from 0.
 
     Attributes:
@@ -57,7 +57,7 @@ def flow_layers(twins: Sequence[str], links: Iterable[Link]) -> dict[str, int]:
     return {twin: layers[twin] for twin in twins}
 
 
-def layered(layers: Mapping[str, int], links: Iterable[Link]) -> Layered:
+def layered(layers: Mapping[str, int], links: Iterable[Link]) -> LayeredLayout:
     """Arranges twins within their layers, by the method of Sugiyama, Tagawa and Toda.
 
     A link gets a narrow lane in each layer that it crosses. Sweeping down and up, twins and lanes
@@ -97,7 +97,7 @@ def layered(layers: Mapping[str, int], links: Iterable[Link]) -> Layered:
         vertex: (along[vertex] - left, layer - top) for vertex, layer in layer_of.items()
     }
     routes = {link: [points[vertex] for vertex in path] for link, path in paths.items()}
-    return Layered({twin: points[twin] for twin in layers}, routes)
+    return LayeredLayout({twin: points[twin] for twin in layers}, routes)
 
 
 def _spread(

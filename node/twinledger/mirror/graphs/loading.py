@@ -149,7 +149,8 @@ class Search:
         query = select(twin.twin_id, model, retired).where(_among(twin.twin_id))
         execute = partial(self.view.connection.execute, query)
         rows = [row for batch in _batches(twin_ids) for row in execute({"ids": batch}).all()]
-        return {row[0]: row[1] for row in rows}, {row[0] for row in rows if row[2]}
+        model_ids = {twin_id: model_id for twin_id, model_id, _ in rows}
+        return model_ids, {twin_id for twin_id, _, is_retired in rows if is_retired}
 
     def retired(self, twin_ids: Sequence[str]) -> set[str]:
         """Returns the twins among `twin_ids` that were retired at the moment of the question."""

@@ -67,8 +67,8 @@ def _eras(
     query = select(change.twin_id, change[clock], change.text).where(change.key == "model")
     history = defaultdict[str, list[tuple[int, str]]](list)
     for start in range(0, len(twins), _TWINS_AT_ONCE):
-        some = query.where(change.twin_id.in_(twins[start : start + _TWINS_AT_ONCE]))
-        for twin, moment, model in connection.execute(some.order_by(change.version)):
+        batch_query = query.where(change.twin_id.in_(twins[start : start + _TWINS_AT_ONCE]))
+        for twin, moment, model in connection.execute(batch_query.order_by(change.version)):
             history[twin].append((moment, model))
     models = _Models(connection)
     parts = cache(lambda model: {part.path: part for part in describing.all_parts(model, models)})

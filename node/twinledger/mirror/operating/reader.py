@@ -84,9 +84,9 @@ class MirrorReader:
         return stack.enter_context(self.lake.snapshot(view.connection, view.visibility.time_us))
 
 
-def await_height(database: Database, folder: Path, height: int, seconds: float) -> int:
+def await_height(database: Database, folder: Path, height: int, timeout_seconds: float) -> int:
     """Waits a while until a running mirror has a height; returns the one that it has reached."""
-    deadline = time.monotonic() + seconds
+    deadline = time.monotonic() + timeout_seconds
     while True:
         with database.reading() as snapshot:
             reached = read_position(snapshot).height or 0

@@ -15,7 +15,7 @@ from twinledger.mirror.clock import LedgerClock
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.position import read_position
 from twinledger.mirror.database.state import StoredState
-from twinledger.mirror.following.status_file import Running, read_running
+from twinledger.mirror.following.status_file import RunningStatus, read_running
 from twinledger.mirror.lake.holding import sealed_segments
 from twinledger.mirror.lake.manifest import FOLDER_NAME, DayId, Manifest, lake_errors
 from twinledger.mirror.lake.messages import SealRequest
@@ -35,7 +35,7 @@ def seal_now(
     database: Database,
     folder: Path,
     request: SealRequest,
-    seconds: float,
+    timeout_seconds: float,
     on_problem: Callable[[str], None],
 ) -> None:
     """Has the running mirror seal its member's private samples up to a height, and waits for that.
@@ -43,11 +43,11 @@ def seal_now(
     `on_problem` gets each error that the mirror reports meanwhile, once.
 
     Raises:
-        LedgerError: MIRROR_NOT_READY if it stops, or takes longer than `seconds`;
+        LedgerError: MIRROR_NOT_READY if it stops, or takes longer than `timeout_seconds`;
             CONTENT_UNAVAILABLE if a segment is missing, and the request does not omit it.
     """
     member = sealing_member(folder)
-    deadline = time.monotonic() + seconds
+    deadline = time.monotonic() + timeout_seconds
     reported = set[str]()
     with lake_errors(folder):
         request.save(folder)
@@ -77,7 +77,7 @@ def lake_status(mirror_folder: Path) -> tuple[LakeReport | None, list[str]]:
         return None, [error.summary]
 
 
-def _running(folder: Path) -> Running:
+def _running(folder: Path) -> RunningStatus:
     if running := read_running(folder):
         return running
     raise LedgerError(

@@ -40,7 +40,7 @@ from twinledger.mirror.reading.sql.old_samples import (
 )
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.sql.private import gaps
-from twinledger.mirror.reading.sql.private.fleet import Counted
+from twinledger.mirror.reading.sql.private.fleet import SampleFilter
 from twinledger.mirror.reading.sql.private.log import Log
 from twinledger.mirror.reading.view import Budget, View
 
@@ -65,7 +65,7 @@ class Outcomes(NamedTuple):
     view: View
     twin_id: str
     series: str
-    counted: Counted = Counted.NUMBERS
+    counted: SampleFilter = SampleFilter.NUMBERS
 
     @property
     def is_visible(self) -> bool:
@@ -126,12 +126,12 @@ class Outcomes(NamedTuple):
         return Recorded(*max(rows, key=itemgetter(0))) if rows else None
 
     def _query(self, period: Period, take: Take, count: int, height: int = INT_MAX) -> Select[Any]:
-        kind = Kind.NUMBERS if self.counted is Counted.NUMBERS else Kind.ANY
+        kind = Kind.NUMBERS if self.counted is SampleFilter.NUMBERS else Kind.ANY
         need = Need(self.twin_id, period, take, count, kind=kind, height=height)
         rows = Rows.logged(self.view, SERIES_PREFIX + self.series, need)
         column = rows.table.c
         query = rows.of(self.twin_id, column.time_us, column.number, column.height)
-        if self.counted is Counted.NUMBERS:
+        if self.counted is SampleFilter.NUMBERS:
             query = query.where(column.number.is_not(None))
         order = (term.desc() if take is Take.LAST else term for term in rows.order())
         return query.where(period.includes(column.time_us)).order_by(*order).limit(count)
@@ -319,7 +319,7 @@ def _anomalies(view: View, stored: list[_StoredPrediction], *, readable: bool) -
     events = []
     latest = None
     if readable:
-        events = Outcomes(view, target.twin_id, target.events, Counted.ALL).within(
+        events = Outcomes(view, target.twin_id, target.events, SampleFilter.ALL).within(
             _period(stored), EVENTS_MAX
         )
         latest = Outcomes(view, target.twin_id, target.series).latest(ALWAYS)

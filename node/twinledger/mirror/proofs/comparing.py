@@ -289,19 +289,21 @@ def require_derived(view: View, update: TwinUpdate) -> None:
     versions = range(update.version, update.version + 1)
     for series, samples in recorded(update).items():
         samples.sort(key=lambda sample: sample[0])
-        times = samples[0][0], samples[-1][0] + 1
+        first_us, _ = samples[0]
+        last_us, _ = samples[-1]
+        times = first_us, last_us + 1
         need = Need(update.twin_id, times, series=series, versions=versions)
         table = sample_values.at_version(view, "derived", need, update.version)
         rows = view.rows(
             select(table)
             .where(of_series(update.twin_id, series, table), table.c.version == update.version)
-            .where(table.c.time_us.between(samples[0][0], samples[-1][0]))
+            .where(table.c.time_us.between(first_us, last_us))
             .order_by(table.c.time_us, table.c.position)
         )
         stored = [(row.time_us, values.sample_of(row.number, row.json)) for row in rows]
         agrees = len(stored) == len(samples) and all(
-            sample[0] == other[0] and same(sample[1], other[1])
-            for sample, other in zip(samples, stored, strict=True)
+            time_us == stored_us and same(value, stored_value)
+            for (time_us, value), (stored_us, stored_value) in zip(samples, stored, strict=True)
         )
         require_equal(True, agrees, f"the samples of {series} in {subject}")
 

@@ -145,9 +145,9 @@ def _with_tenures(
 ) -> Iterator[tuple[Share, Tenure]]:
     """Yields each share with each tenure's part of it."""
     for first in range(0, len(shares), _TWINS_AT_ONCE):
-        some = shares[first : first + _TWINS_AT_ONCE]
-        tenures = custody.tenures(view, [*{share.twin_id for share in some}], holder)
-        for share in some:
+        batch = shares[first : first + _TWINS_AT_ONCE]
+        tenures = custody.tenures(view, [*{share.twin_id for share in batch}], holder)
+        for share in batch:
             refuse_when_late(view.connection)
             for member, period in tenures[share.twin_id]:
                 if part := period.within(share.period):

@@ -174,10 +174,10 @@ def _private_points(moment: Moment, key: str, ids: Select[Any], limit: int) -> d
     private = [private_id for (private_id,) in view.rows(query.order_by(twin_id).limit(POINTS_MAX))]
     points = dict[str, Point]()
     for first in range(0, len(private), size := max(limit, _IDS_PER_QUERY)):
-        some = private[first : first + size]
-        public = fetching.readable_values(replace(moment, view=view.in_public()), some, key)
+        batch = private[first : first + size]
+        public = fetching.readable_values(replace(moment, view=view.in_public()), batch, key)
         for chosen_id, sample in latest.chosen(
-            moment, bindings.among(view, key, some), public.items()
+            moment, bindings.among(view, key, batch), public.items()
         ):
             if isinstance(sample, Value):
                 points[chosen_id] = Point(key, sample.value, sample.time_us, sample.version)

@@ -30,7 +30,7 @@ class Content(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Located:
+class LocatedElement:
     """A submodel or an element, with the keys of its reference and its path of short ids."""
 
     element: Element
@@ -38,18 +38,18 @@ class Located:
     path: str = ""
 
     @classmethod
-    def of(cls, submodel: Element) -> "Located":
+    def of(cls, submodel: Element) -> "LocatedElement":
         """Returns a submodel as the beginning of all paths."""
         return cls(submodel, (("Submodel", submodel.metadata["id"]),))
 
-    def children(self) -> Iterator["Located"]:
+    def children(self) -> Iterator["LocatedElement"]:
         """Yields the elements directly below it."""
         for index, child in enumerate(self.element.children):
             step = f".{child.id_short}" if child.id_short else f"[{index}]"
             key = (child.kind, child.id_short or str(index))
-            yield Located(child, (*self.keys, key), (self.path + step).removeprefix("."))
+            yield LocatedElement(child, (*self.keys, key), (self.path + step).removeprefix("."))
 
-    def find(self, path: str) -> "Located":
+    def find(self, path: str) -> "LocatedElement":
         """Returns the element at a path like ``a.b[0]``. Raises BAD_REQUEST or URL_NOT_FOUND."""
         if not _PATH.fullmatch(path):
             raise LedgerError(Code.BAD_REQUEST, f"{excerpt(path)} is not a path like a.b[0]")
@@ -80,7 +80,7 @@ class Form:
         """Whether a submodel in this form shows anything of its elements."""
         return self.content not in (Content.METADATA, Content.REFERENCE)
 
-    def write(self, located: Located) -> Any:
+    def write(self, located: LocatedElement) -> Any:
         """Returns the JSON of a submodel or an element."""
         element = located.element
         match self.content:
@@ -96,7 +96,7 @@ class Form:
             case Content.PATH:
                 return [*_paths(located, self.levels)]
 
-    def write_all(self, entries: Iterable[Located]) -> list[Any]:
+    def write_all(self, entries: Iterable[LocatedElement]) -> list[Any]:
         """Returns the JSON of each."""
         return [self.write(entry) for entry in entries]
 
@@ -134,7 +134,7 @@ def _metadata(element: Element) -> Json:
     return {"modelType": element.kind} | name | element.metadata
 
 
-def _paths(located: Located, levels: int) -> Iterator[str]:
+def _paths(located: LocatedElement, levels: int) -> Iterator[str]:
     if located.path:
         yield located.path
     for child in located.children() if levels else ():

@@ -15,7 +15,7 @@ from twinledger.mirror.reading.paging import Paging
 from twinledger.mirror.reading.view import View
 from twinledger.portal.aas import elements
 from twinledger.portal.aas.elements import Element
-from twinledger.portal.aas.forms import CONTAINERS, Content, Form, Located
+from twinledger.portal.aas.forms import CONTAINERS, Content, Form, LocatedElement
 from twinledger.portal.aas.identifiers import DIGIT_PREFIX, ID_SHORT, Json, id_short
 from twinledger.portal.aas.shells import ELEMENTS_MAX, TWIN_ID, Outline, Shells
 
@@ -129,7 +129,7 @@ def submodel_page(
         submodels = [*_filled(paging.view, shells, [outline for outline, _ in entries])]
         if len(submodels) < len(entries):
             last = entries[len(submodels) - 1][1]
-    return _page(form.write_all(map(Located.of, submodels)), paging, last)
+    return _page(form.write_all(map(LocatedElement.of, submodels)), paging, last)
 
 
 def _path_page(
@@ -151,7 +151,7 @@ def _path_page(
         start = (
             max(0, paging.position[3]) if paging.position and paging.position[:3] == before else 0
         )
-        own = form.write(Located.of(submodel))
+        own = form.write(LocatedElement.of(submodel))
         end = start + limit - len(paths)
         paths += own[start:end]
         if end < len(own):
@@ -227,12 +227,12 @@ def _twin_id(shells: Shells, submodel_id: str) -> str:
     return shells.ids.name_in("submodel", submodel_id).partition("/")[0]
 
 
-def _submodel(view: View, address: Address) -> Located:
+def _submodel(view: View, address: Address) -> LocatedElement:
     shells = Shells(view)
     twin = twins.get(view, _twin_id(shells, address.submodel_id))
     if address.shell_id not in (None, shells.ids.of("shell", twin.id)):
         raise LedgerError(Code.URL_NOT_FOUND, "the submodel belongs to another shell")
-    return Located.of(shells.submodel(_outline(shells, twin, address.submodel_id), twin))
+    return LocatedElement.of(shells.submodel(_outline(shells, twin, address.submodel_id), twin))
 
 
 def _outline(shells: Shells, twin: TwinDetail, submodel_id: str) -> Outline:
@@ -270,7 +270,7 @@ def environment(
             raise LedgerError(Code.ANSWER_TOO_LARGE, f"more than {2 * ELEMENTS_MAX:,} elements")
     document = {
         "assetAdministrationShells": [*map(shells.shell, listed)],
-        "submodels": Form(blobs=True).write_all(map(Located.of, submodels)),
+        "submodels": Form(blobs=True).write_all(map(LocatedElement.of, submodels)),
         "conceptDescriptions": [*dict(_concepts(submodels)).values()] if with_concepts else [],
     }
     return {name: entries for name, entries in document.items() if entries}

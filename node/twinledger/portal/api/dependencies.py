@@ -165,7 +165,9 @@ def _check_times(request: Request) -> None:
 
 def _undeclared(request: Request) -> list[tuple[str, str]]:
     declared = set(_declared(request.scope["route"].dependant))
-    return [pair for pair in request.query_params.multi_items() if pair[0] not in declared]
+    return [
+        (name, value) for name, value in request.query_params.multi_items() if name not in declared
+    ]
 
 
 def _declared(dependant: Dependant) -> Iterator[str]:

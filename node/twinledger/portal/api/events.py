@@ -98,7 +98,7 @@ class _Batch:
     events: str
     end: _Position
     complete: bool
-    awaited: live.Awaited
+    awaited: live.AwaitedTransactions
 
 
 @router.get(
@@ -201,18 +201,22 @@ class _Stream:
                 await asyncio.sleep(_RETRY_S)
                 batch = replace(batch, events="", complete=False)
 
-    async def _wait_beyond(self, height: int, seconds: float) -> None:
+    async def _wait_beyond(self, height: int, timeout_seconds: float) -> None:
         with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
+            async with asyncio.timeout(timeout_seconds):
                 await self.api_request.mirror.follower.wait_beyond(height)
 
-    async def _read(self, position: _Position | None, awaited: live.Awaited) -> _Batch:
+    async def _read(self, position: _Position | None, awaited: live.AwaitedTransactions) -> _Batch:
         caught_up = self.api_request.mirror.follower.progress.lag == 0
         return await self.api_request.ask(_batch, position, awaited, self, caught_up)
 
 
 def _batch(
-    view: View, position: _Position | None, awaited: live.Awaited, stream: _Stream, caught_up: bool
+    view: View,
+    position: _Position | None,
+    awaited: live.AwaitedTransactions,
+    stream: _Stream,
+    caught_up: bool,
 ) -> _Batch:
     if position is not None and position.block is not None:
         chain.require_block(view, position.cursor.height, position.block, caught_up=caught_up)

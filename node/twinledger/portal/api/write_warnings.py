@@ -46,9 +46,10 @@ def of_operations(view: View, operations: Sequence[Operation]) -> tuple[tuple[Fi
     findings: list[Finding | None] = []
     twin_of = cache(partial(details.get, view.briefly().in_public()))
     for part, times_us in islice(stated_times(operations).items(), _PARTS_MAX):
+        twin_id, key = part
         earlier_us = []
         with suppress_codes(Code.TWIN_NOT_FOUND, Code.BAD_TWIN_ID):
-            earlier_us = _earlier_times(view, twin_of(part[0]), part[1], times_us)
+            earlier_us = _earlier_times(view, twin_of(twin_id), key, times_us)
         findings.append(time_warning(part, times_us, earlier_us))
     for twin_id in _moved_twins(operations)[:_PARTS_MAX]:
         with suppress_codes(Code.TWIN_NOT_FOUND, Code.BAD_TWIN_ID, Code.BAD_MODEL):

@@ -47,7 +47,7 @@ def mount(
     registry.register(ProgressCollector(lambda: mirror.follower.progress, triggers, outputs))
     registry.register(DIFFERENCES)
     ProcessCollector(registry=registry)
-    app.add_middleware(_Counting, requests=_Requests(registry))
+    app.add_middleware(_RequestCounter, requests=_Requests(registry))
     scrapers = _Scrapers(mirror)
 
     @app.get("/metrics", include_in_schema=False)
@@ -105,7 +105,7 @@ class _Requests:
         )
 
 
-class _Counting:
+class _RequestCounter:
     """Counts a request when its answer begins, since a stream may never end."""
 
     def __init__(self, app: ASGIApp, requests: _Requests) -> None:

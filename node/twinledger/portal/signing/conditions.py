@@ -297,10 +297,12 @@ async def _catch_up(
     raise LedgerError(Code.MIRROR_NOT_READY, f"it cannot tell the open alarms yet: {why}")
 
 
-async def _is_checked(mirror: Mirror, height: int, twin_ids: set[TwinId], seconds: float) -> bool:
-    until_s = time.monotonic() + seconds
+async def _is_checked(
+    mirror: Mirror, height: int, twin_ids: set[TwinId], timeout_seconds: float
+) -> bool:
+    until_s = time.monotonic() + timeout_seconds
     own = mirror.follower.identity
-    if not await wait_for_block(mirror, height, seconds):
+    if not await wait_for_block(mirror, height, timeout_seconds):
         return False
     while not await mirror.ask(own, coverage.has_checked, height, twin_ids):
         if time.monotonic() > until_s:

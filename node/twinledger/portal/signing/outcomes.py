@@ -59,10 +59,10 @@ async def outcome_of(
     return None
 
 
-async def wait_for_block(mirror: Mirror, height: int, seconds: float) -> bool:
+async def wait_for_block(mirror: Mirror, height: int, timeout_seconds: float) -> bool:
     """Waits until the mirror has a block, and returns whether it came in time."""
     with suppress(TimeoutError):
-        async with asyncio.timeout(seconds):
+        async with asyncio.timeout(timeout_seconds):
             await mirror.follower.wait_beyond(height - 1)
             return True
     return False

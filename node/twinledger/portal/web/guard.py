@@ -263,7 +263,7 @@ def _escape_slashed_twin(scope: Scope) -> None:
 
 
 def _bounded_body(
-    request: HTTPConnection, receive: Receive, bytes_max: int, seconds: float
+    request: HTTPConnection, receive: Receive, bytes_max: int, timeout_seconds: float
 ) -> Receive:
     """Returns a `receive` that raises TOO_LARGE or REQUEST_TIMEOUT beyond the limits."""
     too_large = LedgerError(Code.TOO_LARGE, f"a body has at most {bytes_max} bytes")
@@ -277,12 +277,14 @@ def _bounded_body(
         nonlocal received, deadline_s, complete
         if complete:
             return await receive()  # a stream waits here for its client to leave
-        deadline_s = deadline_s or asyncio.get_running_loop().time() + seconds
+        deadline_s = deadline_s or asyncio.get_running_loop().time() + timeout_seconds
         try:
             async with asyncio.timeout_at(deadline_s):
                 message = await receive()
         except TimeoutError:
-            raise LedgerError(Code.REQUEST_TIMEOUT, f"its body took over {seconds:g} s") from None
+            raise LedgerError(
+                Code.REQUEST_TIMEOUT, f"its body took over {timeout_seconds:g} s"
+            ) from None
         received += len(message.get("body", b""))
         if received > bytes_max:
             raise too_large

@@ -130,7 +130,7 @@ def _put(path: Path, login: Login, *, replace: bool) -> Login:
     name = login.name
     with errors_naming(path.parent):
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with _changing(path) as logins:
+    with _edit_logins(path) as logins:
         if name in logins and not replace:
             raise LedgerError(Code.LOGIN_EXISTS, name)
         if name in logins and logins[name].is_token != login.is_token:
@@ -148,7 +148,7 @@ def _put(path: Path, login: Login, *, replace: bool) -> Login:
 
 def remove(path: Path, name: str, *, is_token: bool = False) -> Login:
     """Removes a login or a token and returns it, or raises LOGIN_NOT_FOUND or CONFIG_INVALID."""
-    with _changing(path) as logins:
+    with _edit_logins(path) as logins:
         if name not in logins:
             raise LedgerError(Code.LOGIN_NOT_FOUND, excerpt(name))
         if logins[name].is_token != is_token:
@@ -197,7 +197,7 @@ def _parsed(raw: bytes) -> dict[str, Login]:
 
 
 @contextmanager
-def _changing(path: Path) -> Iterator[dict[str, Login]]:
+def _edit_logins(path: Path) -> Iterator[dict[str, Login]]:
     """Yields the logins and writes them back. The lock keeps a removal from being undone."""
     with errors_naming(path), durable.locked(path.parent):
         logins = read(path)

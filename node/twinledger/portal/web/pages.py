@@ -36,7 +36,7 @@ def require_own_socket(request: HTTPConnection, principal: Principal) -> None:
 
 def tell_prefix(request: HTTPConnection) -> None:
     """Sets the header that NiceGUI puts in front of its scripts' addresses. No client may."""
-    headers = [header for header in request.scope["headers"] if header[0] != _PREFIX_HEADER]
+    headers = [(name, value) for name, value in request.scope["headers"] if name != _PREFIX_HEADER]
     request.scope["headers"] = [*headers, (_PREFIX_HEADER, prefix_of(request).encode())]
 
 

@@ -97,7 +97,7 @@ class PublicUrl:
             scope["path"] = scope["path"][len(self.prefix) :] or "/"
         is_http = scope["type"] == "http"
         scope["scheme"] = self.scheme if is_http else self.scheme.replace("http", "ws")
-        kept = [header for header in scope["headers"] if header[0] not in _REPLACED_HEADERS]
+        kept = [(name, value) for name, value in scope["headers"] if name not in _REPLACED_HEADERS]
         scope["headers"] = [(b"host", self.host.encode()), *kept]
 
 

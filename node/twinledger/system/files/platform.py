@@ -351,16 +351,16 @@ def memory_file(content: bytes) -> Iterator[str | None]:
 
 
 @contextmanager
-def local_connection(address: str, seconds: float) -> Iterator[Any]:
+def local_connection(address: str, timeout_seconds: float) -> Iterator[Any]:
     """Yields a connected Unix socket, or on Windows a named pipe that acts as one."""
     if sys.platform == "win32":
-        with closing(windows.Pipe(address, seconds)) as pipe:
+        with closing(windows.Pipe(address, timeout_seconds)) as pipe:
             yield pipe
     else:
         import socket
 
         with socket.socket(socket.AF_UNIX) as connection:
-            connection.settimeout(seconds)
+            connection.settimeout(timeout_seconds)
             connection.connect(address)
             yield connection
 

@@ -180,7 +180,7 @@ def test_a_stream_says_when_it_gives_up_a_segment(rig: Rig, monkeypatch):
     ("name", "fault", "kind"),
     [
         ("RECENCY", "(number || 'x')::INT", "ConversionException"),
-        ("Logged.__new__", lambda *row: int(str(row)), "ValueError"),
+        ("PrivateSample.__new__", lambda *row: int(str(row)), "ValueError"),
     ],
 )
 def test_a_fault_is_logged_without_values(rig: Rig, monkeypatch, caplog, name, fault, kind):

@@ -86,7 +86,7 @@ def test_a_good_reading_that_another_author_inserted_is_named(trips, answer, mon
     trips.record(box, [(at("09:59"), 5)], by=admin("polar"))
     assert "polar/admin" in (text := answer(trips.evidence(box, *period)))
     assert re.search("reading at 09:59 is by ANOTHER author|SEVERAL authors", text)
-    monkeypatch.setattr(excursions._Building, "_add_recordings", lambda _: None)
+    monkeypatch.setattr(excursions._ClaimBuilder, "_add_recordings", lambda _: None)
     assert "ADDED LATER" in answer(trips.evidence(box, *period))
 
 
@@ -113,7 +113,7 @@ def test_an_end_in_the_last_hour_is_in_doubt_without_its_author(trips, answer, m
     trips.record("last", [(at("09:59"), 5)], by=admin("polar"))
     leg = at("08:00"), at("10:00")
     assert "polar/admin" in answer(trips.evidence("last", *leg))
-    monkeypatch.setattr(excursions._Building, "_add_recordings", lambda _: None)
+    monkeypatch.setattr(excursions._ClaimBuilder, "_add_recordings", lambda _: None)
     assert re.search(
         "Authors NOT shown|NOT shown to have one", answer(trips.evidence("last", *leg))
     )
@@ -139,13 +139,13 @@ def test_a_spell_with_a_late_hour_needs_the_author_of_its_end(trips, answer, mon
         trips.record("ended", batch)
     trips.record("ended", samples[36:48], by=admin("polar"))
     trips.record("ended", samples[48:])
-    update = excursions._Building._update
+    update = excursions._ClaimBuilder._update
 
     def without_polar(building, version):
         is_polars = building._hours and version == building._hours[at("10:00")].last_version
         return None if is_polars else update(building, version)
 
-    monkeypatch.setattr(excursions._Building, "_update", without_polar)
+    monkeypatch.setattr(excursions._ClaimBuilder, "_update", without_polar)
     assert "ADDED LATER" in answer(trips.evidence("ended", at("08:00"), at("13:00")))
 
 
@@ -344,7 +344,9 @@ def test_a_limit_or_a_version_from_between_the_trip_and_the_upload_is_named(tmp_
                 box, [(from_us + n * 600_000_000, 14 if 2 < n < 9 else 5) for n in range(12)]
             )
         with pytest.MonkeyPatch.context() as patch:  # the sender picks the newest limit
-            patch.setattr(excursions._Building, "_last_height_of", lambda it, _: it._scope.newest)
+            patch.setattr(
+                excursions._ClaimBuilder, "_last_height_of", lambda it, _: it._scope.newest
+            )
             patch.setattr(dispute, "_alarms", lambda _: [])
             patch.setattr(dispute, "height_at", lambda view, _: view.height)
             kept, raised, new = (trips.evidence(it, from_us, from_us + 2 * HOUR_US) for it in boxes)

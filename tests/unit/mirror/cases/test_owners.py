@@ -26,7 +26,7 @@ OVEN = "dtmi:utility:Oven"
 
 
 def test_a_rule_that_follows_a_sale_applies_only_from_that_sale(tmp_path, answer, monkeypatch):
-    add_clause = excursions._Building.add_clause
+    add_clause = excursions._ClaimBuilder.add_clause
 
     def with_newest(building):
         add_clause(building)
@@ -51,7 +51,7 @@ def test_a_rule_that_follows_a_sale_applies_only_from_that_sale(tmp_path, answer
         sell("late")
         period = from_us, from_us + 2 * HOUR_US
         early = trips.evidence("early", *period, by="maker/admin")
-        monkeypatch.setattr(excursions._Building, "add_clause", with_newest)
+        monkeypatch.setattr(excursions._ClaimBuilder, "add_clause", with_newest)
         monkeypatch.setattr(dispute, "alarm_names", lambda *_: ["excursion"])
         monkeypatch.setattr(dispute, "_bound_version", lambda _: "utility/late@1")
         late = trips.evidence("late", *period, by="maker/admin")
@@ -194,8 +194,8 @@ def test_an_owner_is_the_senders_word_if_a_sale_and_a_sale_back_may_be_hidden(
     assert answer(trips.evidence("back", *period)).endswith(
         "polar (the owner) had it the whole time."
     )
-    monkeypatch.setattr(excursions._Building, "_add_sale", lambda *_: None)
-    monkeypatch.setattr(excursions._Building, "_add_receipts", lambda *_: None)
+    monkeypatch.setattr(excursions._ClaimBuilder, "_add_sale", lambda *_: None)
+    monkeypatch.setattr(excursions._ClaimBuilder, "_add_receipts", lambda *_: None)
     assert answer(trips.evidence("back", *period)).endswith(
         "utility (the owner) had it the whole time. Who owned it is the SENDER'S WORD."
     )

@@ -48,7 +48,7 @@ def test_a_block_is_refused_unless_its_receipts_have_exactly_their_effects():
         part = BlockPart(header=header.encode())
         part.body.transactions.extend(block.transactions)
         part.body.receipts.append(replace(receipt, effects=effects).encode())
-        verifying.verified([verifying.Received(header, [part])], None, proven)
+        verifying.verified([verifying.ReceivedBlock(header, [part])], None, proven)
 
     first, second = receipt.effects
     take(first, second)

@@ -36,7 +36,7 @@ from twinledger.mirror.following.storing import Store
 from twinledger.mirror.past.advice import uncovered
 from twinledger.mirror.past.replay import executing, filling, scratch, worker
 from twinledger.mirror.past.replay.coverage import Coverage, Span, span_at, spans
-from twinledger.mirror.past.replay.mending import Mending, has_past, mend, oldest_body
+from twinledger.mirror.past.replay.mending import RepairResult, has_past, mend, oldest_body
 
 pytestmark = pytest.mark.slow
 
@@ -82,7 +82,7 @@ class Archive:
         statement = f"DELETE FROM record_versions WHERE key = :key AND height = {height}"
         assert execute(self.url, statement, key=key) == 1
 
-    def mend(self) -> Mending:
+    def mend(self) -> RepairResult:
         return mend(self.database, self.writer, check(self.database).unsound_heights)
 
     def spans(self) -> list[Span]:
@@ -302,7 +302,7 @@ def test_a_repair_replays_false_heights_and_keeps_those_beyond_a_missing_body(
     expected = content(archive.database)
     archive.lose_row(1)
     archive.lose_row(2)
-    assert archive.mend() == Mending(replaced=(range(1, 2), range(2, 4)))
+    assert archive.mend() == RepairResult(replaced=(range(1, 2), range(2, 4)))
     assert content(archive.database) == expected
 
 
@@ -317,7 +317,7 @@ def test_a_repair_leaves_versions_whose_block_is_missing(archive_of, statement, 
     archive = archive_of(eventful()).store_without_bodies(2)
     execute(archive.url, statement)
     expected = content(archive.database)
-    assert archive.mend() == Mending(kept=(range(first, archive.top + 1),))
+    assert archive.mend() == RepairResult(kept=(range(first, archive.top + 1),))
     assert content(archive.database) == expected
 
 
@@ -326,7 +326,7 @@ def test_a_repair_leaves_versions_whose_replay_fails(archive_of, monkeypatch):
     archive.lose_row(2)
     expected = content(archive.database)
     monkeypatch.setattr(executing.Replay, "_entries", lambda *_: ())
-    assert archive.mend() == Mending(kept=(range(2, archive.top + 1),))
+    assert archive.mend() == RepairResult(kept=(range(2, archive.top + 1),))
     assert content(archive.database) == expected
 
 
@@ -334,7 +334,7 @@ def test_a_false_row_in_a_copied_state_does_not_cost_the_past_after_it(archive_o
     archive = archive_of(eventful()).store_from_copy(3, lacking=[1])
     archive.lose_row(3)
     expected = content(archive.database)
-    assert archive.mend() == Mending(kept=(range(3, archive.top + 1),))
+    assert archive.mend() == RepairResult(kept=(range(3, archive.top + 1),))
     assert content(archive.database) == expected
 
 
@@ -348,7 +348,7 @@ def test_a_state_is_copied_over_stray_versions_of_its_height(archive_of):
 def test_a_false_copied_state_is_removed_if_the_blocks_lead_to_it(archive_of):
     archive = archive_of(eventful()).store_from_copy(3)
     archive.lose_row(3)
-    assert archive.mend() == Mending(removed=(range(3, archive.top + 1),))
+    assert archive.mend() == RepairResult(removed=(range(3, archive.top + 1),))
     archive.writer.replace_state(archive.top, sorted(archive.world.states[-1].items()))
     archive.writer.store_replayed(list(worker.replayed(archive.database, range(archive.top))))
     archive.assert_complete()

@@ -58,7 +58,7 @@ class Kind(StrEnum):
 ORDERED_KINDS: Final = (Kind.NUMBER, Kind.TIME, Kind.TRUTH, Kind.TEXT)
 
 
-class Typed(NamedTuple):
+class TypedValue(NamedTuple):
     """The columns of one value."""
 
     sort_key: str
@@ -86,7 +86,7 @@ class Item(NamedTuple):
 
     field: str
     position: int
-    value: Typed
+    value: TypedValue
 
 
 def fold(text: str) -> str:
@@ -112,27 +112,29 @@ def instant_of(text: str) -> int | None:
     return seconds * 1_000_000 + int((match["fraction"] or "")[:6].ljust(6, "0"))
 
 
-def typed(value: CanonicalValue) -> Typed:
+def typed(value: CanonicalValue) -> TypedValue:
     """Returns the columns of a value. A text that spells a time is of the kind of times."""
     name = TYPE_NAMES[type(value)]
     if isinstance(value, bool):
-        return Typed(f"{Kind.TRUTH}{value:d}", name, text=str(value).lower())
+        return TypedValue(f"{Kind.TRUTH}{value:d}", name, text=str(value).lower())
     if isinstance(value, int | float):
-        return Typed(_number_key(value), name, value + 0.0, value if type(value) is int else None)
+        return TypedValue(
+            _number_key(value), name, value + 0.0, value if type(value) is int else None
+        )
     if isinstance(value, Timestamp):
-        return Typed(_time_key(value.us), name, instant_us=value.us)
+        return TypedValue(_time_key(value.us), name, instant_us=value.us)
     if not isinstance(value, str):
-        return Typed(Kind[name.upper()].value, name)
+        return TypedValue(Kind[name.upper()].value, name)
     if (instant_us := instant_of(value)) is not None:
         return typed_text(value)._replace(sort_key=_time_key(instant_us), instant_us=instant_us)
     return typed_text(value)
 
 
-def typed_text(text: str) -> Typed:
+def typed_text(text: str) -> TypedValue:
     """Returns the columns of a text as a text, whatever it spells."""
     text = storable(text)
     folded = fold(text)
-    return Typed(Kind.TEXT + folded[:TEXT_PREFIX], "text", text=text, folded=folded)
+    return TypedValue(Kind.TEXT + folded[:TEXT_PREFIX], "text", text=text, folded=folded)
 
 
 def _time_key(instant_us: int) -> str:
@@ -182,7 +184,7 @@ def items_of(key: str, value: CanonicalValue) -> list[Item]:
             items.append(Item(field, members[field], typed(item)))
             if isinstance(item, list | dict):
                 pending.append((field, in_list, item))
-    return items + [Item(field, -1, Typed(Kind.CUT.value, "cut")) for field in sorted(cut)]
+    return items + [Item(field, -1, TypedValue(Kind.CUT.value, "cut")) for field in sorted(cut)]
 
 
 def _segment(name: str) -> str:

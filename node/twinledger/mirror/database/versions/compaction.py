@@ -35,7 +35,7 @@ _UNSUMMARIZED: Final = select(_BLOCKS.height).where(
 )
 
 
-class Compacted(NamedTuple):
+class CompactionResult(NamedTuple):
     """The blocks that got a summary, the rows that were removed, and the blocks that differed."""
 
     blocks: int = 0
@@ -43,16 +43,18 @@ class Compacted(NamedTuple):
     differing_blocks: int = 0
 
 
-def compact(transaction: Transactions, progress: Progress) -> Compacted:
+def compact(transaction: Transactions, progress: Progress) -> CompactionResult:
     """Compacts all heights without a summary, with one transaction for each checkpoint."""
-    result = Compacted()
+    result = CompactionResult()
     with scratch_database() as scratch:
         with transaction() as connection:
             total = _list_keys(connection, scratch, progress)
         while result.blocks < total:
             with transaction() as connection:
                 for rows, differs in _compact_to_checkpoint(connection, scratch):
-                    result = Compacted(*map(sum, zip(result, (1, rows, differs), strict=True)))
+                    result = CompactionResult(
+                        *map(sum, zip(result, (1, rows, differs), strict=True))
+                    )
                     progress("Compacting blocks", result.blocks, total)
     return result
 

@@ -122,10 +122,10 @@ class Draft:
         summary = self._summary(height, notes)
         revision = max(now_us // 1_000, self.state.revision + 1)
         since_ms = revision + 1 if forgets else (now_us - KEEP_US) // 1_000
-        for some in self.days.values():
-            some[:] = (
+        for day_files in self.days.values():
+            day_files[:] = (
                 file if file.revision else file._replace(revision=revision, height=height)
-                for file in some
+                for file in day_files
             )
         files = self.files
         metadata = {}
@@ -134,8 +134,8 @@ class Draft:
         removed = [file for file in self._committed if file.digest not in kept]
         for name, table in self.tables.items():
             own, new, old = (
-                [file for file in some if file.table_name == name]
-                for some in (files, added, removed)
+                [file for file in day_files if file.table_name == name]
+                for day_files in (files, added, removed)
             )
             if new or old or not table.is_current(summary, since_ms):
                 operation = ("replace" if merges else "overwrite") if old else "append"

@@ -41,8 +41,8 @@ def export_public(draft: Draft) -> bool:
     with draft.site.reading() as connection:
         for day, slot in sorted(public_rows.corrected_slots(connection, range(first, height + 1))):
             slots[day].append(slot)
-    for day, some in slots.items():
-        _correct(draft, day, some, height)
+    for day, day_slots in slots.items():
+        _correct(draft, day, day_slots, height)
     _append(draft, samples, height)
     draft.commit(height, notes)
     end_s = time.monotonic() + TURN_SECONDS

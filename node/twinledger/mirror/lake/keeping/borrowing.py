@@ -71,12 +71,12 @@ def borrow(work: Work, at: DayId, seal: Seal) -> None:
     work.borrowed = at
     try:
         with fetched(work, at, seal) as copy:
-            _Borrowing(copy).run()
+            _SealBorrower(copy).run()
     finally:
         work.borrowed = None
 
 
-class _Borrowing:
+class _SealBorrower:
     def __init__(self, copy: SealCopy) -> None:
         self._copy = copy
         self._work = copy.work

@@ -44,8 +44,10 @@ def apply_corrections(work: Work, day: int, samples: list[File], corrections: li
     matched = defaultdict[DayId, list[File]](list)
     slots = defaultdict[DayId, set[int]](set)
     for part in range(parts):
-        some = f"(FROM {touched} WHERE hash(slot >> {SERIES_SHIFT}, time_us) % {parts} = {part})"
-        for at, rows in _match_part(work, day, some, slots).items():
+        part_query = (
+            f"(FROM {touched} WHERE hash(slot >> {SERIES_SHIFT}, time_us) % {parts} = {part})"
+        )
+        for at, rows in _match_part(work, day, part_query, slots).items():
             matched[at] += store.write(Kind.CORRECTIONS, at, [table_of(Kind.CORRECTIONS, rows)])
     for at, new in matched.items():
         old = store.manifest.files_of(Kind.CORRECTIONS, at)

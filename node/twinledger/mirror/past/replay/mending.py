@@ -33,7 +33,7 @@ _VERSIONS: Final = schema.record_versions.c
 
 
 @dataclass(frozen=True, slots=True)
-class Mending:
+class RepairResult:
     """The heights whose versions a repair has replaced, has removed, and has left unsound."""
 
     replaced: tuple[range, ...] = ()
@@ -41,7 +41,7 @@ class Mending:
     kept: tuple[range, ...] = ()
 
 
-def mend(database: Database, writer: Writer, unsound: Sequence[range]) -> Mending:
+def mend(database: Database, writer: Writer, unsound: Sequence[range]) -> RepairResult:
     """Repairs what it can, given sound blocks. After a removal the state must be copied again."""
     replaced = list[range]()
     tried = set[int]()
@@ -67,7 +67,7 @@ def mend(database: Database, writer: Writer, unsound: Sequence[range]) -> Mendin
     if removed:
         writer.forget_state(removed)
     kept = (heights for heights in unsound if heights not in removed)
-    return Mending(tuple(replaced), tuple(removed), tuple(kept))
+    return RepairResult(tuple(replaced), tuple(removed), tuple(kept))
 
 
 def spoils_the_present(connection: Connection) -> bool:

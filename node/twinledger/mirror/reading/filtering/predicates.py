@@ -22,7 +22,7 @@ from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.deriving.typed_values import (
     Item,
     Kind,
-    Typed,
+    TypedValue,
     fold,
     instant_of,
     typed,
@@ -57,7 +57,7 @@ class Comparison(NamedTuple):
 
     kind: Kind
     operator: Operator = Operator.EXISTS
-    operands: tuple[Typed, ...] = ()
+    operands: tuple[TypedValue, ...] = ()
     models: frozenset[str] | None = None
     only_members: bool = False
     ignores_case: bool = False
@@ -101,7 +101,7 @@ def predicate_of(condition: Condition, declared: Declared) -> Predicate:
     path, wanted = condition.path, condition.operator
     if wanted is Operator.EXISTS:
         return Predicate(path, negated=not condition.operands[0].value)
-    meanings = defaultdict[tuple[Kind, frozenset[str] | None], list[Typed]](list)
+    meanings = defaultdict[tuple[Kind, frozenset[str] | None], list[TypedValue]](list)
     for operand in condition.operands:
         for value in _meanings(operand, is_ordering=wanted in ORDERINGS):
             meanings[value.kind, None].append(value)
@@ -125,7 +125,7 @@ def beginning_of(text: str) -> int | None:
     return instant_of(text + _YEAR_START[len(text) :])
 
 
-def _meanings(operand: Operand, *, is_ordering: bool) -> Iterator[Typed]:
+def _meanings(operand: Operand, *, is_ordering: bool) -> Iterator[TypedValue]:
     """Yields what an operand means whatever the model is."""
     if not isinstance(text := operand.value, str):
         yield typed(operand.value)
@@ -146,7 +146,7 @@ def _meanings(operand: Operand, *, is_ordering: bool) -> Iterator[Typed]:
 
 def _declared_meanings(
     operand: Operand, declaration: Declaration, *, is_ordering: bool
-) -> Iterator[Typed]:
+) -> Iterator[TypedValue]:
     """Yields what else an operand means for the models of one declaration."""
     if not isinstance(operand.value, str):
         if declaration.type == "string" and not is_ordering:  # as texts, 9 would follow 10
@@ -161,5 +161,5 @@ def _declared_meanings(
         yield typed(change.value(float(number)))
 
 
-def _order(value: Typed) -> tuple[str | None, ...]:
+def _order(value: TypedValue) -> tuple[str | None, ...]:
     return (value.folded, value.text) if value.kind is Kind.TEXT else (value.sort_key,)

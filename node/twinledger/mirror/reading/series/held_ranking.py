@@ -149,7 +149,10 @@ def _entries(
         holders = {twin_id for (twin_id,) in view.rows(ids)}
         own = {(share.twin_id, share.period): share for share in shares if share.twin_id in holders}
         inside = windows.figures(numbers, [*own], private)
-        result |= {own[window]: Entry(window[0], key, bucket) for window, bucket in inside.items()}
+        result |= {
+            own[twin_id, period]: Entry(twin_id, key, bucket)
+            for (twin_id, period), bucket in inside.items()
+        }
         if is_counter:
             _check_counters(len(own))
             ends = {

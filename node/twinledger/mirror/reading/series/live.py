@@ -24,7 +24,7 @@ from twinledger.mirror.reading.sql.bindings import ReadableSeries
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.sql.private import changes, gaps, log
 from twinledger.mirror.reading.view import View
-from twinledger.mirror.reading.warnings import some_of
+from twinledger.mirror.reading.warnings import names_in_brief
 
 ROWS_MAX = 200_000
 """The most samples, and the most corrections, of one batch and so of one block."""
@@ -55,7 +55,7 @@ class PrivateUpdate:
         return record_to_json(self, values=value_to_json(self.values))
 
 
-class Awaited(NamedTuple):
+class AwaitedTransactions(NamedTuple):
     """The transactions of which a stream has reported a part as missing.
 
     Attributes:
@@ -71,7 +71,7 @@ class Awaited(NamedTuple):
     given_up: Cursor | None = None
 
 
-NOTHING_AWAITED: Final = Awaited()
+NOTHING_AWAITED: Final = AwaitedTransactions()
 
 
 def warnings(view: View, twin_ids: Sequence[str], *, is_wanted: bool) -> Iterator[str]:
@@ -82,7 +82,7 @@ def warnings(view: View, twin_ids: Sequence[str], *, is_wanted: bool) -> Iterato
     if not is_wanted and (series if twin_ids else view.has_private_series):
         yield "Private samples are left out. Their readers get them with twin= and private=true."
     elif closed := {f"{bound.key} of {bound.twin_id}" for bound in series if bound.hidden}:
-        yield f"Private samples that are for other readers are left out: {some_of(closed)}."
+        yield f"Private samples that are for other readers are left out: {names_in_brief(closed)}."
 
 
 def _require_lake(view: View, series: Sequence[ReadableSeries]) -> None:
@@ -95,8 +95,8 @@ def after(
     twin_ids: Sequence[str],
     start: Cursor,
     end: Cursor,
-    awaited: Awaited = NOTHING_AWAITED,
-) -> tuple[list[PrivateUpdate], Cursor, Awaited]:
+    awaited: AwaitedTransactions = NOTHING_AWAITED,
+) -> tuple[list[PrivateUpdate], Cursor, AwaitedTransactions]:
     """Returns the updates after one cursor up to another, or up to an earlier one, and that cursor.
 
     If an awaited part has arrived, it returns only that, with `start`.
@@ -139,7 +139,9 @@ def _cursor_of(origin: Origin) -> Cursor:
 class _Batch:
     """Collects updates, without the parts that a stream has sent."""
 
-    def __init__(self, view: View, series: list[ReadableSeries], awaited: Awaited) -> None:
+    def __init__(
+        self, view: View, series: list[ReadableSeries], awaited: AwaitedTransactions
+    ) -> None:
         self._view = view
         self._series = {bound.number: bound for bound in series}
         self._earlier = awaited.sent
@@ -209,7 +211,7 @@ class _Batch:
                 own.gaps.extend(gap for gap in doubted(number) if gap.from_us // DAY_US in days)
         return [self._updates[key] for key in sorted(self._updates)]
 
-    def awaited(self, due: Sequence[Cursor]) -> Awaited:
+    def awaited(self, due: Sequence[Cursor]) -> AwaitedTransactions:
         """Returns the newest transactions that still lack a part."""
         result = {}
         room = ROWS_MAX
@@ -218,7 +220,7 @@ class _Batch:
             if (room := room - len(sent)) >= 0:
                 result[at] = sent
         given_up = min(self._missing - result.keys(), default=None)
-        return Awaited(result, (*due,), self._view.lake.version, given_up)
+        return AwaitedTransactions(result, (*due,), self._view.lake.version, given_up)
 
     def _add_correction(self, position: Hashable, correction: changes.Correction) -> None:
         if self._is_new(correction.origin, position):

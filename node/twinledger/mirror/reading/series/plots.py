@@ -198,7 +198,10 @@ def _every(view: View, chart: Chart, period: Period) -> list[Reading]:
         ]
         rows.sort(key=itemgetter(0))
     marks = arrivals.marks(view, chart.twin_id, chart.key, rows)
-    return [Reading(row[0], row[3], row[4], *mark) for row, mark in zip(rows, marks, strict=True)]
+    return [
+        Reading(time_us, number, recorded_us, *mark)
+        for (time_us, _, _, number, recorded_us), mark in zip(rows, marks, strict=True)
+    ]
 
 
 def _overtaken(view: View, chart: Chart, period: Period) -> list[Reading]:
@@ -213,7 +216,8 @@ def _overtaken(view: View, chart: Chart, period: Period) -> list[Reading]:
         part = Period(max(hour.from_us, period.from_us), min(hour.to_us, period.to_us))
         query = _query(numbers, chart.twin_id, part).limit(1)
         if row := view.row(query.where(query.selected_columns.version > version)):
-            readings.append(Reading(row[0], row[3], row[4], out_of_order=True))
+            time_us, _, _, number, recorded_us = row
+            readings.append(Reading(time_us, number, recorded_us, out_of_order=True))
     return readings[::-1]
 
 

@@ -59,9 +59,9 @@ from twinledger.mirror.reading.sql.old_samples import (
 )
 from twinledger.mirror.reading.sql.periods import ALWAYS, Numbers, Period
 from twinledger.mirror.reading.sql.private import fleet, gaps, latest
-from twinledger.mirror.reading.sql.private.log import Log, Logged
+from twinledger.mirror.reading.sql.private.log import Log, PrivateSample
 from twinledger.mirror.reading.view import View
-from twinledger.mirror.reading.warnings import some_of
+from twinledger.mirror.reading.warnings import names_in_brief
 
 EMPTY_BUCKETS: Final = "Buckets without values are left out"
 PAGE_MAX: Final = 10_000
@@ -211,7 +211,7 @@ def _public_entries(
 
 
 def _private_sample(
-    log: Log, row: Logged, eras: Sequence[units.Era], marks: tuple[bool, bool]
+    log: Log, row: PrivateSample, eras: Sequence[units.Era], marks: tuple[bool, bool]
 ) -> Sample:
     value = latest.value_of(log.view, log.series, row)
     recorded_us = log.origin(row).block_time_us
@@ -400,12 +400,12 @@ def counter_warnings(doubts: Mapping[str, Doubts], kind: CounterKind | None) -> 
             times = "once" if count == 1 else f"{count:,} times"
             first = Timestamp(min(time_us for *_, time_us in cases.values())).isoformat()
             advice = "" if kind else f" {_STATE_KIND}"
-            yield f"{text.format(times=times)} ({some_of(cases)}, first at {first}).{advice}"
+            yield f"{text.format(times=times)} ({names_in_brief(cases)}, first at {first}).{advice}"
     if twin_ids := [twin_id for twin_id, doubt in doubts.items() if doubt.is_lone]:
-        yield f"An increase needs two readings, so 0 is given for {some_of(twin_ids)}."
+        yield f"An increase needs two readings, so 0 is given for {names_in_brief(twin_ids)}."
     if twin_ids := [twin_id for twin_id, doubt in doubts.items() if doubt.overreaches]:
         yield (
-            f"The readings of {some_of(twin_ids)} are far apart, so an increase includes what rose"
+            f"The readings of {names_in_brief(twin_ids)} are far apart, so an increase includes what rose"
             " outside its bucket or period."
         )
 

@@ -51,8 +51,8 @@ def eras_by_twin(view: View, twin_ids: Sequence[str], key: str) -> dict[str, lis
     query = query.where(change.key == "model", change.height <= view.height)
     result: defaultdict[str, list[Era]] = defaultdict(list)
     for start in range(0, len(twin_ids), _TWINS_AT_ONCE):
-        some = query.where(change.twin_id.in_(twin_ids[start : start + _TWINS_AT_ONCE]))
-        for twin_id, version, height, model in view.rows(some.order_by(change.version)):
+        batch_query = query.where(change.twin_id.in_(twin_ids[start : start + _TWINS_AT_ONCE]))
+        for twin_id, version, height, model in view.rows(batch_query.order_by(change.version)):
             eras = result[twin_id]
             unit = models.unit(model, key)
             if eras and not eras[-1].unit:

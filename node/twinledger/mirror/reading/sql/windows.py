@@ -95,7 +95,7 @@ def _private(
         return
     positions, numbered, starts, ends = map(list, zip(*own, strict=True))
     table = fleet.table(view, slots, Period(min(starts), max(ends)))
-    number = fleet.Counted.of(numbers.boolean).number
+    number = fleet.SampleFilter.of(numbers.boolean).number
     query = f"""SELECT n, count(x), min(x), max(x), sum(x)
         FROM (SELECT {fleet.SERIES} AS series, time_us, {number} AS x FROM {table})
         JOIN (SELECT unnest(?::BIGINT[]) AS n, unnest(?::BIGINT[]) AS series,

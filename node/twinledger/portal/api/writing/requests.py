@@ -189,7 +189,7 @@ class Write:
         head = (
             request.method,
             request.scope["path"],
-            [pair for pair in query if pair[0] not in ("wait", "dry_run")],
+            [(name, value) for name, value in query if name not in ("wait", "dry_run")],
             self._if_match,
             self.media_type,
         )

@@ -30,7 +30,7 @@ _REPORTS_EXAMINED: Final = 10_000
 _ALL_REPORTS_EXAMINED: Final = 200_000
 
 
-class Counted(StrEnum):
+class SampleFilter(StrEnum):
     """The samples that a query is about, as a condition."""
 
     ALL = "true"
@@ -40,7 +40,7 @@ class Counted(StrEnum):
     NO_BOOLEANS = "type NOT IN ('bool', 'null')"
 
     @classmethod
-    def of(cls, boolean: bool) -> "Counted":
+    def of(cls, boolean: bool) -> "SampleFilter":
         """Returns the booleans, or else the numbers."""
         return cls.BOOLEANS if boolean else cls.NUMBERS
 
@@ -151,7 +151,7 @@ def sums(
     view: View, series: Collection[ReadableSeries], period: Period, *, boolean: bool = False
 ) -> dict[int, Sums]:
     """Returns the figures of the series that have samples in a period."""
-    (from_us, to_us), number = in_calendar(period), Counted.of(boolean).number
+    (from_us, to_us), number = in_calendar(period), SampleFilter.of(boolean).number
     first_day = -(-from_us // DAY_US)
     end_day = to_us // DAY_US
     days = Period(first_day * DAY_US, end_day * DAY_US)
@@ -173,7 +173,9 @@ def sums(
             pieces = [(slots, Period(from_us, days.from_us)), (slots, Period(days.to_us, to_us))]
             pieces.append(([*{*slots} - {*summed}], days))
         parts += [
-            of_samples(some, span) for some, span in pieces if some and span.from_us < span.to_us
+            of_samples(piece_slots, span)
+            for piece_slots, span in pieces
+            if piece_slots and span.from_us < span.to_us
         ]
         query = f"""SELECT {SERIES}, sum(samples)::BIGINT, sum(numbers)::BIGINT, min(min), max(max),
                 sum(sum), min(earliest_us), max(latest_us)
@@ -237,7 +239,7 @@ def readings(
     view: View, series: Collection[ReadableSeries], period: Period, *, boolean: bool
 ) -> dict[int, Readings]:
     """Returns counters in a period and `CONTEXT` beyond their reach. The caller bounds them."""
-    counted, (from_us, to_us), beyond = Counted.of(boolean), in_calendar(period), CONTEXT + 2
+    counted, (from_us, to_us), beyond = SampleFilter.of(boolean), in_calendar(period), CONTEXT + 2
 
     def ask(slots: list[int]) -> dict[int, Readings]:
         # Twice as many, since a time can have several samples.

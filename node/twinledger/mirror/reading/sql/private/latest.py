@@ -21,7 +21,7 @@ from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.sql.private import fleet, gaps
 from twinledger.mirror.reading.sql.private.fleet import RECENCY, SERIES
-from twinledger.mirror.reading.sql.private.log import Log, Logged
+from twinledger.mirror.reading.sql.private.log import Log, PrivateSample
 from twinledger.mirror.reading.view import View
 
 
@@ -30,12 +30,12 @@ def until(moment: Moment) -> Period:
     return Period.of(None, None if moment.time_us is None else moment.time_us + 1)
 
 
-def rows(moment: Moment, series: Collection[ReadableSeries]) -> dict[int, Logged]:
+def rows(moment: Moment, series: Collection[ReadableSeries]) -> dict[int, PrivateSample]:
     """Returns the last readable private sample of each series, by `ReadableSeries.number`."""
     view = moment.view
     period = until(moment)
 
-    def ask(slots: list[int]) -> dict[int, Logged]:
+    def ask(slots: list[int]) -> dict[int, PrivateSample]:
         later = fleet.changed_later(view, ALWAYS)
         newest = _last_in(view, view.lake.totals(slots))
         unknown = later | {
@@ -53,14 +53,14 @@ def rows(moment: Moment, series: Collection[ReadableSeries]) -> dict[int, Logged
     return fleet.by_series(view, (rows, period), series, ask)
 
 
-def _last_in(view: View, table: str) -> dict[int, Logged]:
-    columns = ", ".join(f"arg_max_null({name}, {RECENCY})" for name in Logged._fields)
+def _last_in(view: View, table: str) -> dict[int, PrivateSample]:
+    columns = ", ".join(f"arg_max_null({name}, {RECENCY})" for name in PrivateSample._fields)
     listed: list[Any] = view.lake.rows(f"SELECT {SERIES}, {columns} FROM {table} GROUP BY 1")
-    return {row[0]: Logged(*row[1:]) for row in listed}
+    return {number: PrivateSample(*sample) for number, *sample in listed}
 
 
 def is_last(
-    moment: Moment, series: ReadableSeries, row: Logged | None, public_us: int | None
+    moment: Moment, series: ReadableSeries, row: PrivateSample | None, public_us: int | None
 ) -> bool:
     """Returns whether a private sample is the last, given the time of the last public one."""
     if row is None or (public_us is not None and public_us > row.time_us):
@@ -72,7 +72,7 @@ def is_last(
 
 
 def public_is_last(
-    moment: Moment, series: ReadableSeries, row: Logged | None, public_us: int
+    moment: Moment, series: ReadableSeries, row: PrivateSample | None, public_us: int
 ) -> bool:
     """Returns whether a series' last public sample is its last."""
     if series.hidden and moment.time_us is None:
@@ -96,7 +96,7 @@ def doubts(moment: Moment, series: Collection[ReadableSeries]) -> dict[Gap, set[
     return {gap: twin_ids for gap, twin_ids in result.items() if twin_ids}
 
 
-def value_of(view: View, series: ReadableSeries, row: Logged) -> Value:
+def value_of(view: View, series: ReadableSeries, row: PrivateSample) -> Value:
     """Returns a private sample with its origin."""
     log = Log(view, series)
     value = large_values.decode(view, row.json, row.number)
@@ -119,7 +119,7 @@ def merged(
     by_number = {bound.number: bound for bound in series}
     fleet.changes(moment.view, series)
     for twin_id, latest in chosen(moment, series, public):
-        if isinstance(latest, Logged):
+        if isinstance(latest, PrivateSample):
             yield twin_id, value_of(moment.view, by_number[latest.slot >> SERIES_SHIFT], latest)
         else:
             yield twin_id, latest
@@ -127,7 +127,7 @@ def merged(
 
 def chosen(
     moment: Moment, series: Collection[ReadableSeries], public: Iterable[tuple[str, Value]]
-) -> Iterator[tuple[str, Value | Logged]]:
+) -> Iterator[tuple[str, Value | PrivateSample]]:
     """Like `merged`, but looks up no origin of a private sample."""
     last = rows(moment, series)
     others = {(twin_id, value.key): value for twin_id, value in public}

@@ -22,8 +22,8 @@ from twinledger.mirror.reading.sql.private.fleet import (
     ORDER,
     RECENCY,
     Change,
-    Counted,
     Readings,
+    SampleFilter,
     Sums,
 )
 from twinledger.mirror.reading.view import View
@@ -36,7 +36,7 @@ _DENSE_CELLS_MAX: Final = 10_000
 """Listing this many buckets, even empty ones, costs less than reading the samples once more."""
 
 
-class Logged(NamedTuple):
+class PrivateSample(NamedTuple):
     """A private sample. They sort by time and then as recorded."""
 
     time_us: int
@@ -64,11 +64,13 @@ class Log:
 
     view: View
     series: ReadableSeries
-    counted: Counted = Counted.ALL
+    counted: SampleFilter = SampleFilter.ALL
     conversions: tuple[tuple[int, Conversion], ...] = ()
 
     @classmethod
-    def of(cls, view: View, twin_id: str, key: str, counted: Counted = Counted.ALL) -> Self | None:
+    def of(
+        cls, view: View, twin_id: str, key: str, counted: SampleFilter = SampleFilter.ALL
+    ) -> Self | None:
         """Returns a series' private samples; None if the reader can have none."""
         series = bindings.find(view, twin_id, key)
         return cls(view, series, counted) if series and series.readable else None
@@ -76,11 +78,13 @@ class Log:
     @classmethod
     def of_numbers(cls, numbers: Numbers, twin_id: str) -> Self | None:
         """Returns the private part of a twin's numbers, or None."""
-        log = cls.of(numbers.view, twin_id, numbers.key, Counted.of(numbers.boolean))
+        log = cls.of(numbers.view, twin_id, numbers.key, SampleFilter.of(numbers.boolean))
         return log and replace(log, conversions=numbers.conversions)
 
-    def first(self, period: Period, limit: int, after: Sequence[int] | None = None) -> list[Logged]:
-        """Returns the first samples of a period, or the first after a `Logged.cursor`."""
+    def first(
+        self, period: Period, limit: int, after: Sequence[int] | None = None
+    ) -> list[PrivateSample]:
+        """Returns the first samples of a period, or the first after a `PrivateSample.cursor`."""
         if not after:
             return self._listed(period, "true", "ASC", limit)
         time_us, version, rest = after
@@ -88,18 +92,22 @@ class Log:
         period = Period(max(period.from_us, time_us), period.to_us)
         return self._listed(period, f"({', '.join(ORDER)}) > {start}", "ASC", limit)
 
-    def last(self, period: Period, limit: int, recorded_by: int = INT_MAX) -> list[Logged]:
+    def last(self, period: Period, limit: int, recorded_by: int = INT_MAX) -> list[PrivateSample]:
         """Returns the last samples of a period that were recorded by a height, the last first."""
         return self._listed(period, f"height <= {recorded_by:d}", "DESC", limit)
 
     def sums(self, period: Period) -> Sums | None:
         """Returns the figures of a period as they were recorded; None without samples."""
-        boolean = self.counted is Counted.BOOLEANS
+        boolean = self.counted is SampleFilter.BOOLEANS
         return fleet.sums(self.view, [self.series], period, boolean=boolean).get(self.series.number)
 
     def has_others(self, period: Period) -> bool:
         """Returns whether a period has values that do not count, other than null."""
-        others = Counted.NO_BOOLEANS if self.counted is Counted.BOOLEANS else Counted.NO_NUMBERS
+        others = (
+            SampleFilter.NO_BOOLEANS
+            if self.counted is SampleFilter.BOOLEANS
+            else SampleFilter.NO_NUMBERS
+        )
         sums = self.sums(period)
         is_mixed = sums is not None and sums.samples > sums.numbers
         return is_mixed and bool(replace(self, counted=others).first(period, 1))
@@ -158,7 +166,7 @@ class Log:
 
     def readings(self, period: Period) -> Readings:
         """Returns a counter's numbers in and around a period, as they were recorded."""
-        boolean = self.counted is Counted.BOOLEANS
+        boolean = self.counted is SampleFilter.BOOLEANS
         every = fleet.readings(self.view, [self.series], period, boolean=boolean)
         return every.get(self.series.number, Readings())
 
@@ -167,11 +175,11 @@ class Log:
         every = fleet.changes(self.view, [self.series]).get(self.series.number, [])
         return every[slice(*(bisect_left(every, end, key=itemgetter(0)) for end in period))]
 
-    def origin(self, row: Logged | Change) -> Origin:
+    def origin(self, row: PrivateSample | Change) -> Origin:
         """Returns the transaction that recorded a sample or made a correction."""
         return self.view.lake.origin(row.slot, row.time_us, row.segment)
 
-    def corrector(self, row: Logged) -> Origin | None:
+    def corrector(self, row: PrivateSample) -> Origin | None:
         """Returns the transaction that last corrected a sample, or None."""
         changes = reversed(self.changes(Period(row.time_us, row.time_us + 1)))
         return next(
@@ -201,14 +209,16 @@ class Log:
             )
         return result
 
-    def _listed(self, period: Period, condition: str, direction: str, limit: int) -> list[Logged]:
+    def _listed(
+        self, period: Period, condition: str, direction: str, limit: int
+    ) -> list[PrivateSample]:
         columns = f"{', '.join(ORDER)}, height, {self._number()}, json"
         order = ", ".join(f"{column} {direction}" for column in ORDER)
         slots = slots_of([self.series])
         wanted = f"{self.counted} AND {condition}"
         samples = fleet.outermost(self.view, slots, period, limit, wanted, last=direction == "DESC")
         query = f"SELECT {columns} FROM {samples} ORDER BY {order} LIMIT {limit:d}"
-        return [*map(Logged._make, self.view.lake.rows(query))]
+        return [*map(PrivateSample._make, self.view.lake.rows(query))]
 
     def _select(self, columns: str, period: Period) -> str:
         samples = fleet.table(self.view, slots_of([self.series]), period)
@@ -220,10 +230,10 @@ class Log:
 
 def recorded_after(
     view: View, series: Sequence[ReadableSeries], height: int, limit: int
-) -> list[Logged]:
+) -> list[PrivateSample]:
     """Returns samples as they were recorded after a height, in order; any `limit` of more."""
     table = view.lake.samples(
         slots_of(series), after_height=height, height=view.height, as_recorded=True
     )
-    query = f"SELECT {', '.join(Logged._fields)} FROM {table} LIMIT {limit:d}"
-    return sorted(map(Logged._make, view.lake.rows(query)))
+    query = f"SELECT {', '.join(PrivateSample._fields)} FROM {table} LIMIT {limit:d}"
+    return sorted(map(PrivateSample._make, view.lake.rows(query)))

@@ -12,7 +12,7 @@ from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.sql.bindings import ReadableSeries
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.sql.private import fleet, gaps
-from twinledger.mirror.reading.sql.private.fleet import Counted
+from twinledger.mirror.reading.sql.private.fleet import SampleFilter
 from twinledger.mirror.reading.sql.private.log import Log
 from twinledger.mirror.reading.view import View
 
@@ -70,7 +70,7 @@ class Entrants(NamedTuple):
             name for name, sums in self.sums(period, boolean).items() if sums.samples > sums.numbers
         )
         for name in islice(mixed, _MIXED_EXAMINED):
-            if Log(self.view, self.series[name], Counted.of(boolean)).has_others(period):
+            if Log(self.view, self.series[name], SampleFilter.of(boolean)).has_others(period):
                 return name
         return None
 
