@@ -114,7 +114,7 @@ def _unsupplied(view: View, scope: Scope, twin_ids: set[str]) -> tuple[set[str],
         ),
     }
     return unsupplied, tuple(
-        f"{text}: {warnings.names_in_brief(ids)}." for text, ids in notes.items() if ids
+        f"{text}: {warnings.abridge(ids)}." for text, ids in notes.items() if ids
     )
 
 

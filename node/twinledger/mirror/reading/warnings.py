@@ -195,7 +195,7 @@ def _of_model(view: View, name: str, *, subtypes: bool, is_empty: bool) -> Itera
         raise unknown_model(name)
     if left_out and not subtypes:
         advice = "add subtypes=true to include them"
-        yield f"Twins of subtypes and later versions are left out: {names_in_brief(left_out)}; {advice}."
+        yield f"Twins of subtypes and later versions are left out: {abridge(left_out)}; {advice}."
 
 
 def _require_meant(scope: Selection, path: str) -> None:
@@ -264,7 +264,7 @@ def _of_private_series(scope: Selection, path: str) -> Iterator[str]:
         if named := _selected(scope, hidden):
             yield (
                 f"The series {path} is private or erased on some twins, so their values were not"
-                f" considered: {names_in_brief(named)}."
+                f" considered: {abridge(named)}."
             )
         doubts = {
             gap: _selected(scope, ids)
@@ -336,6 +336,6 @@ def _has_row(scope: Selection, twin_id: Sql, key: Sql, where: Sql) -> bool:
     return scope.view.row(query.where(rights.reads(scope.view, twin_id, key)).limit(1)) is not None
 
 
-def names_in_brief(names: Collection[str]) -> str:
+def abridge(names: Collection[str]) -> str:
     """Returns the first few `names`, and how many more there are."""
     return first_few(sorted(names), _NAMED_MAX)

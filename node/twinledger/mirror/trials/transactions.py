@@ -145,7 +145,7 @@ class _Timeline:
         first = version_before(view, twin_id, view.history_from) + 1 if view.history_from > 1 else 0
         need = Need(twin_id, period, Take.ENDS, versions=range(first, INT_MAX), height=view.height)
         samples = self._samples(need).c
-        spans = [
+        spans: list[tuple[Any, Any, Any]] = [
             (_CHANGES, self._is_change(), _CHANGES.time_us),
             (samples, self._is_sample(samples), samples.time_us),
         ]

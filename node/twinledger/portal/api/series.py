@@ -44,7 +44,7 @@ from twinledger.mirror.reading.series.totals import SeriesTotals
 from twinledger.mirror.reading.sql.counters import CounterKind
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
-from twinledger.mirror.reading.warnings import names_in_brief
+from twinledger.mirror.reading.warnings import abridge
 from twinledger.portal.api.dependencies import (
     FILTERS,
     AllColumns,
@@ -505,7 +505,7 @@ async def rank_twins(
 def _file_warnings(result: Ranking, path: str, *, all_columns: bool) -> Iterator[str]:
     """Yields what a file cannot say: it has neither `unranked` nor `total`."""
     if unmarked := [twin.id for twin in result.twins if twin.retired and not all_columns]:
-        yield f"Retired twins are ranked: {names_in_brief(unmarked)}; all_columns=true marks them."
+        yield f"Retired twins are ranked: {abridge(unmarked)}; all_columns=true marks them."
     yield from unranked.other_kinds_warning(result, path)
     if result.total > len(result.twins):
         yield f"These are the first {len(result.twins):,} of {result.total:,} twins; raise limit."

@@ -24,7 +24,7 @@ from twinledger.mirror.reading.sql.bindings import ReadableSeries
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.sql.private import changes, gaps, log
 from twinledger.mirror.reading.view import View
-from twinledger.mirror.reading.warnings import names_in_brief
+from twinledger.mirror.reading.warnings import abridge
 
 ROWS_MAX = 200_000
 """The most samples, and the most corrections, of one batch and so of one block."""
@@ -82,7 +82,7 @@ def warnings(view: View, twin_ids: Sequence[str], *, is_wanted: bool) -> Iterato
     if not is_wanted and (series if twin_ids else view.has_private_series):
         yield "Private samples are left out. Their readers get them with twin= and private=true."
     elif closed := {f"{bound.key} of {bound.twin_id}" for bound in series if bound.hidden}:
-        yield f"Private samples that are for other readers are left out: {names_in_brief(closed)}."
+        yield f"Private samples that are for other readers are left out: {abridge(closed)}."
 
 
 def _require_lake(view: View, series: Sequence[ReadableSeries]) -> None:

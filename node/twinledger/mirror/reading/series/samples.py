@@ -61,7 +61,7 @@ from twinledger.mirror.reading.sql.periods import ALWAYS, Numbers, Period
 from twinledger.mirror.reading.sql.private import fleet, gaps, latest
 from twinledger.mirror.reading.sql.private.log import Log, PrivateSample
 from twinledger.mirror.reading.view import View
-from twinledger.mirror.reading.warnings import names_in_brief
+from twinledger.mirror.reading.warnings import abridge
 
 EMPTY_BUCKETS: Final = "Buckets without values are left out"
 PAGE_MAX: Final = 10_000
@@ -400,12 +400,12 @@ def counter_warnings(doubts: Mapping[str, Doubts], kind: CounterKind | None) -> 
             times = "once" if count == 1 else f"{count:,} times"
             first = Timestamp(min(time_us for *_, time_us in cases.values())).isoformat()
             advice = "" if kind else f" {_STATE_KIND}"
-            yield f"{text.format(times=times)} ({names_in_brief(cases)}, first at {first}).{advice}"
+            yield f"{text.format(times=times)} ({abridge(cases)}, first at {first}).{advice}"
     if twin_ids := [twin_id for twin_id, doubt in doubts.items() if doubt.is_lone]:
-        yield f"An increase needs two readings, so 0 is given for {names_in_brief(twin_ids)}."
+        yield f"An increase needs two readings, so 0 is given for {abridge(twin_ids)}."
     if twin_ids := [twin_id for twin_id, doubt in doubts.items() if doubt.overreaches]:
         yield (
-            f"The readings of {names_in_brief(twin_ids)} are far apart, so an increase includes what rose"
+            f"The readings of {abridge(twin_ids)} are far apart, so an increase includes what rose"
             " outside its bucket or period."
         )
 
