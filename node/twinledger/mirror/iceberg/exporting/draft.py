@@ -134,8 +134,8 @@ class Draft:
         removed = [file for file in self._committed if file.digest not in kept]
         for name, table in self.tables.items():
             own, new, old = (
-                [file for file in day_files if file.table_name == name]
-                for day_files in (files, added, removed)
+                [file for file in group if file.table_name == name]
+                for group in (files, added, removed)
             )
             if new or old or not table.is_current(summary, since_ms):
                 operation = ("replace" if merges else "overwrite") if old else "append"
