@@ -93,7 +93,7 @@ def kept_runs_of(file: str, first_line: int, lines: Sequence[str]) -> Iterator[S
         except LedgerError:
             detail = f"{Position(file, first_line)}: a retention is written like 30d or forever"
             raise LedgerError(Code.FILE_UNREADABLE, detail) from None
-        rows = [row[0] for row in alike]
+        rows = [row for row, _comma, _retention in alike]
         for run in runs_of(file, first_line, rows):
             run.keep_days = days
             yield run

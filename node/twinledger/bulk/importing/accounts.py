@@ -51,7 +51,7 @@ class Accounts:
     def listed(self, fate: Fate) -> tuple[ImportLines, ...]:
         """Returns the lines that were named for one fate."""
         return tuple(
-            ImportLines(key[1], count, key[2], tuple(sorted(self._lines[key])))
-            for key, count in self._groups.items()
-            if key[0] is fate
+            ImportLines(what, count, file, tuple(sorted(self._lines[fate, what, file])))
+            for (group_fate, what, file), count in self._groups.items()
+            if group_fate is fate
         )

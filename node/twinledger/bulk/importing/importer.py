@@ -217,9 +217,12 @@ class Importer:
 
         def keep(finding: Finding) -> None:
             finding = standard.reworded(finding) if standard else finding
-            if finding not in (kept := by_code[finding.code]):
-                is_full = len(kept) >= _WARNINGS_MAX
-                kept[_WARNINGS_MAX:] = [_MORE if is_full else finding]
+            kept = by_code[finding.code]
+            if finding not in kept:
+                if len(kept) < _WARNINGS_MAX:
+                    kept.append(finding)
+                elif len(kept) == _WARNINGS_MAX:
+                    kept.append(_MORE)
 
         try:
             with redirected(keep):

@@ -87,9 +87,10 @@ class Journal:
     async def settle(self, session: Session, waiting: Callable[[], object]) -> None:
         """Waits until each transaction that an earlier run left is in a block or has expired."""
         for entry in self._entries():
-            await wait_out(session, bytes.fromhex(entry[1]), int(entry[2]), waiting)
+            transaction_id, expires_at_us = entry.groups()
+            await wait_out(session, bytes.fromhex(transaction_id), int(expires_at_us), waiting)
             with errors_naming(self._folder):
-                (self._folder / entry[0]).unlink()
+                (self._folder / entry.string).unlink()
 
     def _entries(self) -> list[re.Match[str]]:
         with errors_naming(self._folder):

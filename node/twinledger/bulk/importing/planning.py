@@ -218,72 +218,93 @@ class Planner:
     async def _compare(
         self, progress: ProgressCallback | None
     ) -> tuple[list[list[Write]], Comparison]:
-        staging, reads = self._staging, self._reads
+        """Returns the transactions that register models, and the comparison of all the rest."""
+        staging, reads, choices = self._staging, self._reads, self._request.choices
         state = await reads.consortium(self._seconds, allow_uncertified=False)
         agreed, now_us = state.consortium, self._session.time.now_us
-        changed = {*staging.twins, *(twin_id for twin_id, _ in staging.series)}
-        changed.update(source for source, _, _ in staging.relationships)
-        named = changed.union(target for _, _, target in staging.relationships)
-        named.update(
-            twin_entry.successor
-            for of in staging.twins.values()
-            for twin_entry in of
-            if twin_entry.successor
-        )
+        requires_models = bool(agreed.rules.require_models)
+        changed, named = _changed_and_named_twins(staging)
         total = len(named) + len(staging.twins) + len(staging.relationships) + staging.sample_count
         note = counter(progress, "Comparing", total)
+
+        # 1. Read what the ledger has.
         models: Sequence[Model] = ()
         if staging.documents:
             models = await parse_documents(reads, staging.documents, self._seconds)
-        library = ModelLibrary(reads)
         existing = await existing_twins(reads, named, changed, note)
         designs = Revisions(self._client, staging, existing, self._seconds)
-        await designs.read(self._request.choices.design, agreed.limits.max_relationships)
+        await designs.read(choices.design, agreed.limits.max_relationships)
         comparison = Comparison(
-            staging, agreed.limits, self._request.choices.on_conflict, existing, library
+            staging, agreed.limits, choices.on_conflict, existing, ModelLibrary(reads)
         )
-        comparison.protocol, comparison.compared_at_us = state.protocol_in_force, now_us
-        comparison.is_public = self._request.choices.public
-        new = await self._new_models(comparison, models, agreed)
+        comparison.protocol = state.protocol_in_force
+        comparison.compared_at_us = now_us
+        comparison.is_public = choices.public
+
+        # 2. Settle which twins there are, their models, and which series are private.
+        new_models = await self._new_models(comparison, models, agreed)
         implied = self._implied_twins(comparison)
         entries = staging.twins | implied
         designs.fit_entries(comparison, entries)
-        labels = {entry.model for of_twin in entries.values() for entry in of_twin}
-        model_ids = await self._model_ids(comparison, entries, models)
-        await library.load(
-            {*labels, *model_ids.values(), *comparison.models.values()}, self._seconds
-        )
-        router = Router(
-            comparison,
-            self._simulations.is_denied,
-            requires_models=bool(agreed.rules.require_models),
-        )
-        if router.has_work:
-            registered = await model_parents(PlainReads(self._session))
-            await router.find([*registered, *(model.id for model in new)], self._seconds)
+        model_ids = await self._load_models(comparison, entries, models)
+        router = await self._find_routes(comparison, new_models, requires_models=requires_models)
         new_twins = {twin_id: entries[twin_id] for twin_id in entries.keys() - existing.keys()}
         private = await self._find_private(comparison, _models_of(new_twins, model_ids))
-        choices = self._request.choices
         doubts = await doubtful_twins(self._session, comparison, new_twins, choices, self._seconds)
         self._note_implied(comparison, [twin_id for twin_id in implied if twin_id not in doubts])
-        twins = TwinComparison(
-            comparison, model_ids, doubts, requires_models=bool(agreed.rules.require_models)
-        )
-        async for twin_id, of_twin in _in_turns(entries.items(), note, len(staging.twins)):
-            twins.add(twin_id, of_twin)
-        for twin_id, of_twin in entries.items():
-            if retired := next((twin_entry for twin_entry in of_twin if twin_entry.retired), None):
-                twins.add_retirement(twin_id, retired)
-        relationships = RelationshipComparison(comparison)
-        steps = designs.relationships(comparison, relationships)
-        async for step in _in_turns(steps, note, len(staging.relationships)):
-            step()
-        await self._conclude(designs, comparison)
-        await relationships.warn_of_hubs(self._session, self._seconds)
+
+        # 3. Plan the writes.
+        twins = TwinComparison(comparison, model_ids, doubts, requires_models=requires_models)
+        await self._compare_twins(twins, entries, note)
+        await self._compare_relationships(designs, comparison, note)
         await self._compare_samples(comparison, state, private, note)
         router.plan_writes()
         await self._compare_rights_and_content(comparison, agreed)
-        return [*_model_writes(new, comparison)], comparison
+        return [*_model_writes(new_models, comparison)], comparison
+
+    async def _load_models(
+        self, comparison: Comparison, entries: dict[str, list[TwinEntry]], models: Sequence[Model]
+    ) -> dict[str, str]:
+        """Loads the models of all twins into the comparison's library, and returns `_model_ids`."""
+        labels = {entry.model for of_twin in entries.values() for entry in of_twin}
+        model_ids = await self._model_ids(comparison, entries, models)
+        needed = {*labels, *model_ids.values(), *comparison.models.values()}
+        await comparison.library.load(needed, self._seconds)
+        return model_ids
+
+    async def _find_routes(
+        self, comparison: Comparison, new_models: Sequence[Model], *, requires_models: bool
+    ) -> Router:
+        """Finds the earlier models that exported twins must pass through to take their samples."""
+        router = Router(comparison, self._simulations.is_denied, requires_models=requires_models)
+        if router.has_work:
+            registered = await model_parents(PlainReads(self._session))
+            await router.find([*registered, *(model.id for model in new_models)], self._seconds)
+        return router
+
+    async def _compare_twins(
+        self,
+        twins: TwinComparison,
+        entries: dict[str, list[TwinEntry]],
+        note: Callable[[int], None],
+    ) -> None:
+        """Plans the creations and updates of all twins, and then their retirements."""
+        async for twin_id, of_twin in _in_turns(entries.items(), note, len(self._staging.twins)):
+            twins.add(twin_id, of_twin)
+        for twin_id, of_twin in entries.items():
+            if retired := next((entry for entry in of_twin if entry.retired), None):
+                twins.add_retirement(twin_id, retired)
+
+    async def _compare_relationships(
+        self, designs: Revisions, comparison: Comparison, note: Callable[[int], None]
+    ) -> None:
+        """Plans the relationships, concludes the building models, and warns of crowded targets."""
+        relationships = RelationshipComparison(comparison)
+        steps = designs.relationships(comparison, relationships)
+        async for step in _in_turns(steps, note, len(self._staging.relationships)):
+            step()
+        await self._conclude(designs, comparison)
+        await relationships.warn_of_hubs(self._session, self._seconds)
 
     async def _compare_rights_and_content(self, comparison: Comparison, agreed: Consortium) -> None:
         client, choices = self._client, self._request.choices
@@ -433,6 +454,16 @@ class Planner:
                 note = advising(f"{note}; {label_advice(label)}", "label", weight=Weight.NOTE)
             comparison.notes.append(note)
         return model_ids
+
+
+def _changed_and_named_twins(staging: Staging) -> tuple[set[str], set[str]]:
+    """Returns the twins that the files may change, and those with all others that they name."""
+    changed = {*staging.twins, *(twin_id for twin_id, _ in staging.series)}
+    changed.update(source for source, _, _ in staging.relationships)
+    named = changed.union(target for _, _, target in staging.relationships)
+    for entries in staging.twins.values():
+        named.update(entry.successor for entry in entries if entry.successor)
+    return changed, named
 
 
 def _resolved(names: ModelNames, label: str) -> str:

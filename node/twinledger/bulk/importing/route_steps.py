@@ -90,11 +90,15 @@ def trials(comparison: Comparison) -> Iterator[list[Write | Batch]]:
             for batch in chain.from_iterable(packer.stretches())
         }
         for key, (time_us, write) in last.items():
-            if key in latest and latest[key][0] <= time_us:
-                paths[key[0]].remove(latest.pop(key)[1])
-            if key not in latest:
-                latest[key] = time_us, write
-                paths[key[0]].append(write)
+            twin_id, _series = key
+            if key in latest:
+                previous_us, previous_write = latest[key]
+                if previous_us > time_us:
+                    continue
+                del latest[key]
+                paths[twin_id].remove(previous_write)
+            latest[key] = time_us, write
+            paths[twin_id].append(write)
 
 
 def _left_by(path: list[Write], twin: Twin) -> Twin:

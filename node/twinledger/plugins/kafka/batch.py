@@ -225,8 +225,8 @@ class Batch:
         )
         if earlier := entry.earlier:  # wrong mappings must not cost its copy
             for span in earlier.spans:
-                times[span[:2]] += span.first_us, span.last_us
-                keep_days.setdefault(span[:2], span.keep_days)
+                times[span.twin, span.name] += span.first_us, span.last_us
+                keep_days.setdefault((span.twin, span.name), span.keep_days)
             if earlier.has_all_spans:
                 times.pop(None, None)
         spans = [
@@ -277,7 +277,7 @@ def _remapped(note: Note, items: list[Item]) -> set[str]:
 
 
 def _series_of(row: Row | Fault) -> tuple[str, str] | None:
-    return row.series if isinstance(row, Fault) else row[1:3]
+    return row.series if isinstance(row, Fault) else (row.twin, row.name)
 
 
 def _reason(error: LedgerError, series: tuple[str, str] | None) -> Reason:

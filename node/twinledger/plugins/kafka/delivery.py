@@ -114,28 +114,36 @@ class Delivery(RowCourier):
         rows = by_readers.pop(None, [])
         if len(self._private) > SUBJECTS_MAX:
             self._private.clear()
-        named = {row[1:3] for row in rows if row.kind == Kind.SAMPLE} | self._batch.faulty
+        named = {
+            (row.twin, row.name) for row in rows if row.kind == Kind.SAMPLE
+        } | self._batch.faulty
         if unknown := named - self._private:
             self._private |= await private_among(self._writer.session, unknown, None)
         if not rows:
             return rows
         private = dict.fromkeys(self._private, STAYS_PRIVATE)
         private |= {
-            row[1:3]: privacy for privacy, own in by_readers.items() if privacy for row in own
+            (row.twin, row.name): privacy
+            for privacy, own in by_readers.items()
+            if privacy
+            for row in own
         }
         for row in rows:
-            by_readers[private.get(row[1:3]) if row.kind == Kind.SAMPLE else None].append(row)
+            privacy = private.get((row.twin, row.name)) if row.kind == Kind.SAMPLE else None
+            by_readers[privacy].append(row)
         return await self._without_leaks(by_readers.pop(None, []), private)
 
     async def _send_private(self, privacy: Privacy, rows: list[Row]) -> None:
         courier = self._courier(privacy)
-        series = {row[1:3] for row in rows}
+        series = {(row.twin, row.name) for row in rows}
         courier.left()
         courier.refused.clear()
         await courier.read_terms(by_twin(series))
         if gone := gone_periods(courier.terms, series):
             erased = {
-                row for row in rows if any(row.time_us in at for at in gone.get(row[1:3], ()))
+                row
+                for row in rows
+                if any(row.time_us in at for at in gone.get((row.twin, row.name), ()))
             }
             await self._drop_erased([*erased])
             rows = [row for row in rows if row not in erased]

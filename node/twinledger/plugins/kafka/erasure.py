@@ -51,7 +51,9 @@ class Eraser:
         async with aclosing(self._letters.read(new)) as letters:
             async for record, (note, _) in letters:
                 if note.has_copy:
-                    self._latest |= {span[:3]: record.offset for span in note.spans}
+                    self._latest |= {
+                        (span.twin, span.name, span.keep_days): record.offset for span in note.spans
+                    }
                 if note.erased:
                     self._note_replacement(record.time_ms)
         await self._drop_retried(positions, log)
@@ -68,7 +70,7 @@ class Eraser:
 
     async def _read_gone(self) -> _Gone:
         """A series that is not private yet expires as its mapping says."""
-        if series := {key[:2] for key in self._latest}:
+        if series := {(twin_id, name) for twin_id, name, _keep_days in self._latest}:
             await self._terms.refresh(by_twin(series))
         periods = gone_periods(self._terms, series)
         gone = {}
@@ -137,9 +139,9 @@ class Eraser:
 def _erased(note: Note, gone: _Gone) -> tuple[str, ...]:
     """Returns the targets of which a message may have a reading that is gone."""
     return tuple(
-        target_of(span[:2])
+        target_of((span.twin, span.name))
         for span in note.spans
-        for period in gone.get(span[:3], ())
+        for period in gone.get((span.twin, span.name, span.keep_days), ())
         if span.first_us < period.stop and period.start <= span.last_us
     )
 
@@ -147,11 +149,11 @@ def _erased(note: Note, gone: _Gone) -> tuple[str, ...]:
 def _strip(note: Note, offset: int, gone: _Gone) -> None:
     """Leaves in a note only what a retry of its other readings needs."""
     wholly = {
-        span[:2]
+        (span.twin, span.name)
         for span in note.spans
         if any(
             span.first_us in erased_span and span.last_us in erased_span
-            for erased_span in gone.get(span[:3], ())
+            for erased_span in gone.get((span.twin, span.name, span.keep_days), ())
         )
     }
     may_have_more = len(note.reasons) == REASONS_MAX and len(wholly) < len(note.spans)

@@ -93,11 +93,11 @@ class Position:
         """Takes the masks, by ascending offset, of all unsettled messages before `end`."""
         steps = []
         previous = ALL
-        later = [step for step in self.steps if step[0] > end]
-        for step in (*masks.items(), (end, self.mask_at(end)), *later):
-            if step[1] != previous:
-                steps.append(step)
-                previous = step[1]
+        later = [(offset, mask) for offset, mask in self.steps if offset > end]
+        for offset, mask in (*masks.items(), (end, self.mask_at(end)), *later):
+            if mask != previous:
+                steps.append((offset, mask))
+                previous = mask
         return replace(self, steps=tuple(steps))
 
     def under(self, mappings: str) -> "Position":

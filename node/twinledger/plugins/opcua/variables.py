@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from enum import Enum, StrEnum, auto
 from pathlib import Path
-from typing import Any, Final, cast
+from typing import Any, Final, NamedTuple
 
 from twinledger.client import Value
 from twinledger.connectors.private_table import Series
@@ -78,6 +78,22 @@ class Gap:
     watched_us: int
 
 
+class _StoredPosition(NamedTuple):
+    """The attributes of a `Variable` that the outbox keeps, in their stored order.
+
+    Another release may have stored fewer of them, or more.
+    """
+
+    latest_us: int = 0
+    highest_us: int = 0
+    bad_us: int = 0
+    watched_us: int = 0
+    stored_unit: str = ""
+    checked_us: int = 0
+    server_us: int = 0
+    is_stuck: bool = False
+
+
 class Variable:
     """A mapped variable.
 
@@ -111,16 +127,21 @@ class Variable:
         position = mark(_POSITION + self.subject)
         self.has_position = position is not None
         self.started_us: int = mark(_START + self.subject) or 0
-        padded = (*(position or (0, 0, 0, 0, "", 0)), 0, False)[:8]
-        stored = cast("tuple[int, int, int, int, str, int, int, bool]", padded)
-        self.latest_us, self.highest_us, self.bad_us, self.watched_us = stored[:4]
-        self.stored_unit, self.checked_us, self.server_us, self.is_stuck = stored[4:]
+        stored = _StoredPosition(*(position or ())[: len(_StoredPosition._fields)])
+        self.latest_us = stored.latest_us
+        self.highest_us = stored.highest_us
+        self.bad_us = stored.bad_us
+        self.watched_us = stored.watched_us
+        self.stored_unit = stored.stored_unit
+        self.checked_us = stored.checked_us
+        self.server_us = stored.server_us
+        self.is_stuck = stored.is_stuck
         self.phase = Phase.BEHIND
         self.unit = ""
         self.subscribed_us = 0
         self.queue_size = 1
         self.gaps = [
-            Gap(self.kind, *row[1:3], *stored_gap)
+            Gap(self.kind, row.twin, row.name, *stored_gap)
             for stored_gap in mark(_GAPS + self.subject) or ()
         ]
         self._stored_gaps = [*self.gaps]

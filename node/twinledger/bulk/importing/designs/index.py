@@ -8,7 +8,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from hashlib import sha256
-from typing import Final, Self
+from typing import Final, NamedTuple, Self
 
 from twinledger.bulk.importing.design_versions import Version
 from twinledger.client import operations
@@ -42,11 +42,23 @@ def removed_path(top: str) -> str:
     return f"{top}/removed"
 
 
-def marks_of(twin: TwinSummary | None, top: str) -> tuple[str, bool]:
+class Marks(NamedTuple):
+    """What an element's properties say about its design.
+
+    Attributes:
+        design_id: The design that it belongs to; empty if it has none.
+        is_removed: Whether that design has removed it.
+    """
+
+    design_id: str
+    is_removed: bool
+
+
+def marks_of(twin: TwinSummary | None, top: str) -> Marks:
     """Returns the design of an element, if it has one, and whether that has removed it."""
     values = twin.reported if isinstance(twin, Twin) else {}
     design = values.get(design_path(top))
-    return design if isinstance(design, str) else "", values.get(removed_path(top)) is True
+    return Marks(design if isinstance(design, str) else "", values.get(removed_path(top)) is True)
 
 
 @dataclass(frozen=True, slots=True)

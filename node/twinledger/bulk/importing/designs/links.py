@@ -44,9 +44,9 @@ class Links:
         self.added: defaultdict[Group, list[Link]] = defaultdict(list)
         self.groups: dict[str, Group] = {}
         in_groups = {
-            (link[0], link[1], link[2].rpartition("-")[0]): link[2]
-            for link in stored
-            if _is_group(link)
+            (source, name, target.rpartition("-")[0]): target
+            for source, name, target in stored
+            if _is_group(target)
         }
         for link in wanted:
             source, name, target = link
@@ -83,11 +83,12 @@ class Links:
 
 def is_stated_by(design: DesignIndex, link: Link) -> bool:
     """Returns whether a design may have made it. People's have other names or other targets."""
-    return link[1] in design.relationships and (link[2] in design.elements or _is_group(link))
+    _, name, target = link
+    return name in design.relationships and (target in design.elements or _is_group(target))
 
 
-def _is_group(link: Link) -> bool:
-    return bool(_GROUP_ID.fullmatch(link[2]))
+def _is_group(twin_id: str) -> bool:
+    return bool(_GROUP_ID.fullmatch(twin_id))
 
 
 def stored_links(existing: Mapping[str, TwinSummary], sources: Collection[str]) -> Iterator[Link]:

@@ -54,35 +54,48 @@ class Ownership:
         }
         self._taken.update(own)
         in_files = (design_file.elements for _, design_file in self.files.values())
-        await self.look_up(absent := design.elements.difference(self.refused, *in_files))
-        left = {
-            twin_id for twin_id in absent if marks_of(existing.get(twin_id), top)[0] == design.id
+        in_no_file = design.elements.difference(self.refused, *in_files)
+        await self.look_up(in_no_file)
+        # The design's own elements that no file of the import has any more.
+        dropped = {
+            twin_id
+            for twin_id in in_no_file
+            if marks_of(existing.get(twin_id), top).design_id == design.id
+            and not existing[twin_id].retired
         }
-        left = {twin_id for twin_id in left if not existing[twin_id].retired}
-        kept = await self._holders(left)
+        kept = await self._holders(dropped)
         # The design of another member would lack the right to change the element.
         heirs = {
             twin_id: holder
             for twin_id, holder in kept.items()
             if holder.member == existing[twin_id].owner
         }
-        lacking = {
-            twin_id for twin_id in left - kept.keys() if not marks_of(existing[twin_id], top)[1]
+        to_remove = {
+            twin_id
+            for twin_id in dropped - kept.keys()
+            if not marks_of(existing[twin_id], top).is_removed
         }
-        unsure = lacking if lacking and await role_of(self.client) is not Role.ADMIN else set[str]()
-        gone = left.difference(kept, unsure)
-        stored = {*self._own_links(design, file, own), *self._lost_links(design, left, gone, heirs)}
-        links = Links(design.id, [link for link in file.links if link[0] in own], stored)
+        # Only an admin reads every design, and so knows that no other one has these elements.
+        maybe_shared = set[str]()
+        if to_remove and await role_of(self.client) is not Role.ADMIN:
+            maybe_shared = to_remove
+        in_no_design = dropped.difference(kept, maybe_shared)
+        stored = {
+            *self._own_links(design, file, own),
+            *self._lost_links(design, dropped, in_no_design, heirs),
+        }
+        own_links = [(source, name, target) for source, name, target in file.links if source in own]
+        links = Links(design.id, own_links, stored)
         unread = self.refused | file.elements.difference(existing)  # these may be hidden
         shared = (file.elements - own) | (design.shared & unread)
-        removed = sorted(lacking - unsure)
-        return Revision(file, design, own, shared, removed, kept, heirs, unsure, links)
+        removed = sorted(to_remove - maybe_shared)
+        return Revision(file, design, own, shared, removed, kept, heirs, maybe_shared, links)
 
     def _may_take(self, design: DesignIndex, twin_id: str, top: str) -> bool:
         """Returns whether an element is a design's, or nobody's once this import is done."""
-        owner, is_gone = marks_of(self.existing.get(twin_id), top)
+        owner, is_removed = marks_of(self.existing.get(twin_id), top)
         is_given_up = owner in self.files and twin_id not in self.files[owner][1].elements
-        is_free = is_gone and self.existing[twin_id].owner == member_of(author_of(self.client))
+        is_free = is_removed and self.existing[twin_id].owner == member_of(author_of(self.client))
         return is_free or is_given_up or owner in ("", design.id)
 
     async def _holders(self, elements: set[str]) -> dict[str, DesignIndex]:
@@ -100,23 +113,29 @@ class Ownership:
     def _own_links(self, design: DesignIndex, file: DesignFile, own: set[str]) -> Iterator[Link]:
         """Yields the stored relationships of its elements, but not those that people have added."""
         for link in stored_links(self.existing, own):
+            source, _, target = link
             if link in file.links:
                 yield link
-            elif link[2] not in self.refused or link[2] in file.elements:
-                owner, _ = marks_of(self.existing[link[0]], file.design.top)
+            elif target not in self.refused or target in file.elements:
+                owner = marks_of(self.existing[source], file.design.top).design_id
                 former = self.files[owner][0] if owner in self.files else design
                 if is_stated_by(design, link) or is_stated_by(former, link):
                     yield link
 
     def _lost_links(
-        self, design: DesignIndex, left: set[str], gone: set[str], heirs: Mapping[str, DesignIndex]
+        self,
+        design: DesignIndex,
+        dropped: set[str],
+        in_no_design: set[str],
+        heirs: Mapping[str, DesignIndex],
     ) -> Iterator[Link]:
         """Yields the relationships that go, of the elements that the file lacks.
 
         An heir would take one that it has never had for somebody's addition, and keep it for ever.
         """
-        for link in stored_links(self.existing, left):
+        for link in stored_links(self.existing, dropped):
             source, _, target = link
             is_orphan = source in heirs and not is_stated_by(heirs[source], link)
-            if is_stated_by(design, link) and (source in gone or target in gone or is_orphan):
+            loses_end = source in in_no_design or target in in_no_design
+            if is_stated_by(design, link) and (loses_end or is_orphan):
                 yield link

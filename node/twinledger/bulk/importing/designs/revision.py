@@ -30,7 +30,7 @@ class Revision:
         removed: The design's elements that the file lacks, and that are to be marked so.
         kept: The design's elements that the file lacks, each with another design that has it.
         heirs: The kept elements that pass to that other design.
-        unsure: The elements that the file lacks, and that a hidden design may have.
+        maybe_shared: The elements that the file lacks, and that a hidden design may have.
     """
 
     file: DesignFile
@@ -40,7 +40,7 @@ class Revision:
     removed: list[str]
     kept: dict[str, DesignIndex]
     heirs: dict[str, DesignIndex]
-    unsure: set[str]
+    maybe_shared: set[str]
     links: Links
 
     @property
@@ -71,7 +71,7 @@ class Revision:
         names = {name for _, name, _ in file.links}
         index = [*design.changes(file.elements, names, self.shared)]
         # An element that stays in the ledger may leave the file, or return, without any change.
-        may_differ = self.kept or self.unsure or size != design.size
+        may_differ = self.kept or self.maybe_shared or size != design.size
         is_another = design.digests[-1:] != (file.version.digest,)
         if not (index or has_changes or (may_differ and is_another)):
             return False
@@ -84,14 +84,16 @@ class Revision:
     def plan_absent(self, comparison: Comparison) -> None:
         """Plans what becomes of the relationships and the elements that the file lacks."""
         top = self.file.design.top
-        for link in self.links.removed:
-            self.plan(comparison, operations.unrelate(*link), link[0], "removed_relationships")
+        for source, name, target in self.links.removed:
+            operation = operations.unrelate(source, name, target)
+            self.plan(comparison, operation, source, "removed_relationships")
         for twin_id in self.removed:
             operation = operations.update_twin(twin_id, set={removed_path(top): True})
             self.plan(comparison, operation, twin_id, "removed_twins")
         for twin_id in sorted(self.kept):
             mark = {design_path(top): self.heirs[twin_id].id} if twin_id in self.heirs else {}
-            removal = [removed_path(top)] if marks_of(comparison.existing[twin_id], top)[1] else []
+            is_removed = marks_of(comparison.existing[twin_id], top).is_removed
+            removal = [removed_path(top)] if is_removed else []
             if mark or removal:
                 operation = operations.update_twin(twin_id, set=mark, delete=removal)
                 self.plan(comparison, operation, twin_id, "properties")

@@ -96,14 +96,15 @@ class Revisions:
     def fit_entries(self, comparison: Comparison, entries: dict[str, list[TwinEntry]]) -> None:
         """Marks each design's elements, empties those of other designs, and adds the groups."""
         for revision in self.revisions:
-            file, top = revision.file.design[:2]
+            file = revision.file.design.file
+            top = revision.file.design.top
             for twin_id in revision.file.elements:
                 fit = partial(self._fitted, comparison, revision, twin_id)
                 entries[twin_id] = [
                     fit(entry) if entry.position.file == file else entry
                     for entry in entries[twin_id]
                 ]
-                if twin_id in revision.own and marks_of(self._existing.get(twin_id), top)[0]:
+                if twin_id in revision.own and marks_of(self._existing.get(twin_id), top).design_id:
                     comparison.revised[twin_id] = top
             for group_id, (_, target) in revision.links.groups.items():
                 name = f"some of {name_of(comparison, target) or twin_name(target)}"
@@ -144,9 +145,10 @@ class Revisions:
             for link, target in revision.links.targets.items()
         }
         for link, position in self._staging.relationships.items():
+            source, name, target = link
             if link in targets or position.file not in self._staging.designs:
-                yield partial(planner.add, *link[:2], targets.get(link, link[2]), position)
-            elif planner.is_stored(link) or link[0] not in self._staging.twins:
+                yield partial(planner.add, source, name, targets.get(link, target), position)
+            elif planner.is_stored(link) or source not in self._staging.twins:
                 yield partial(planner.add, *link, position)
             else:
                 comparison.losses[_SHARED_LINKS] += 1

@@ -26,16 +26,18 @@ def summary_of(comparison: Comparison, revision: Revision) -> DesignRevision:
     top, links = revision.file.design.top, revision.links
     changes = defaultdict[str, list[str]](list)
     for link in (link for added in links.added.values() for link in added):
-        if link[0] in comparison.revised:
-            changes[link[0]].append(f"now {_words(comparison, link)}")
+        source, _, _ = link
+        if source in comparison.revised:
+            changes[source].append(f"now {_words(comparison, link)}")
     for link in links.removed:
-        changes[link[0]].append(f"no longer {_words(comparison, link)}")
+        source, _, _ = link
+        changes[source].append(f"no longer {_words(comparison, link)}")
     added = []
     changed = []
     unchanged = 0
     for twin_id in sorted(revision.own - comparison.refused_twins):
-        owner, is_gone = marks_of(comparison.existing.get(twin_id), top)
-        if is_gone or not owner:
+        owner, is_removed = marks_of(comparison.existing.get(twin_id), top)
+        if is_removed or not owner:
             added.append(element(twin_id))
         elif words := (*comparison.differences.get(twin_id, ()), *changes[twin_id]):
             changed.append(element(twin_id, *words))
@@ -45,7 +47,7 @@ def summary_of(comparison: Comparison, revision: Revision) -> DesignRevision:
         twin_id: f"the design {holder.name} still has it"
         for twin_id, holder in revision.kept.items()
     }
-    kept |= dict.fromkeys(revision.unsure, _UNSURE)
+    kept |= dict.fromkeys(revision.maybe_shared, _UNSURE)
     return DesignRevision(
         file=revision.file.design.base_name,
         design=revision.design.id,
@@ -64,14 +66,15 @@ def warnings_of(
     comparison: Comparison, revision: Revision, taken: Collection[str]
 ) -> Iterator[Finding]:
     """Yields the warnings about removals. `taken` are the own elements of all the files."""
-    if revision.unsure:
-        text = f"{plural(len(revision.unsure), 'element')} that {revision.position} lacks cannot be"
+    if revision.maybe_shared:
+        elements = plural(len(revision.maybe_shared), "element")
+        text = f"{elements} that {revision.position} lacks cannot be"
         text += " marked as removed, since only an admin may read every design that could have one."
         text += " Have an admin import this file too."
         yield Finding("DESIGNS_UNSEEN", text, twin=revision.design.id)
     for twin_id in sorted(revision.shared.difference(taken)):
-        owner, is_gone = marks_of(comparison.existing.get(twin_id), revision.file.design.top)
-        if is_gone:
+        owner, is_removed = marks_of(comparison.existing.get(twin_id), revision.file.design.top)
+        if is_removed:
             text = f"{ElementChange(twin_id, name_of(comparison, twin_id))} is marked as removed by"
             text += f" {owner}. An admin of its owner restores it by importing that again."
             yield Finding("ELEMENT_REMOVED", text, twin=twin_id)
@@ -89,4 +92,5 @@ def name_of(comparison: Comparison, twin_id: str) -> str:
 
 
 def _words(comparison: Comparison, link: Link) -> str:
-    return f"{relationship_name(link[1])} {name_of(comparison, link[2]) or twin_name(link[2])}"
+    _, name, target = link
+    return f"{relationship_name(name)} {name_of(comparison, target) or twin_name(target)}"

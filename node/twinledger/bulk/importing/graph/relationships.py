@@ -114,10 +114,11 @@ class RelationshipComparison:
         if not changed:
             comparison.present["relationships"] += 1
             return ""
-        if cause := self._fault_of_ends(key[0], key[2]):
+        source, link_name, target = key
+        if cause := self._fault_of_ends(source, target):
             return cause
         write = self._write(key, {**stored, **changed}, position)
-        removal = Operation(unrelate=Unrelate(source_id=key[0], name=key[1], target_id=key[2]))
+        removal = Operation(unrelate=Unrelate(source_id=source, name=link_name, target_id=target))
         cost = Cost(*map(sum, zip(write.cost, Cost.of(removal, comparison.limits), strict=True)))
         write = write._replace(cost=cost, removal=removal.SerializeToString())
         comparison.plan(comparison.replacements, write)
@@ -133,7 +134,8 @@ class RelationshipComparison:
                 len(relationship_entry.properties) for relationship_entry in entries
             )
             return {}
-        model = comparison.model_of(key[0]) if entries and key[0] in comparison.models else None
+        source, _, _ = key
+        model = comparison.model_of(source) if entries and source in comparison.models else None
         for entry in entries:
             for name, written in entry.properties.items():
                 value = comparison.fitted(model, Slot.RELATIONSHIP, name, written, entry)
@@ -222,4 +224,5 @@ def _relate(key: _Key, properties: dict[str, Any]) -> Operation:
 
 
 def _cells(key: _Key) -> list[str]:
-    return [twin_name(key[0]), relationship_name(key[1]), twin_name(key[2])]
+    source, name, target = key
+    return [twin_name(source), relationship_name(name), twin_name(target)]

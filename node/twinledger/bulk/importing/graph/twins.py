@@ -198,15 +198,13 @@ class TwinComparison:
         comparison = self._comparison
         if not (top := comparison.revised.get(twin.id)):  # an element may change its class
             self._check_model(twin, entries)
-        stored: _Values = {
-            (stored.section, stored.path): stored.value for stored in twin.properties
-        }
+        stored: _Values = {(known.section, known.path): known.value for known in twin.properties}
         values = self._values(twin.id, entries)
         added = 0
-        differences = list[str]()
         digests = comparison.staging.digests
-        changed = [(key, ABSENT) for key in _outdated(stored, values, top)] if top else []
-        differences += (_difference(key, stored.pop(key), ABSENT, digests) for key, _ in changed)
+        outdated = _remove_outdated(stored, values, top) if top else _Values()
+        changed = [(key, ABSENT) for key in outdated]
+        differences = [_difference(key, old, ABSENT, digests) for key, old in outdated.items()]
         for key, value in values.items():
             _refuse_private(twin, key, is_public=comparison.is_public)
             previous = _value_at(stored, key)
@@ -224,16 +222,11 @@ class TwinComparison:
                 self._differing.add(twin.id)
                 continue
             changed.append((key, value))
-            differences += [_difference(key, previous, value, digests)] if top else []
+            if top:
+                differences.append(_difference(key, previous, value, digests))
         if differences:
             comparison.differences[twin.id] = differences
-        if changed and twin.retired:
-            raise _RefusedError("the twin is retired, and takes no changes", "")
-        if added and twin.partial:
-            cause = (
-                "this identity may not read all of the twin, so a value might be replaced unseen"
-            )
-            raise _RefusedError(cause, "")
+        _refuse_unchangeable(twin, has_changes=bool(changed), has_additions=bool(added))
         self._check_count(len(stored) + added if added else 0)
         for write in [*self._updates(twin.id, twin, changed, entries[0])]:
             comparison.plan(comparison.changes, write)
@@ -257,7 +250,8 @@ class TwinComparison:
             yield write
         elif len(items) == 1:
             cause = "a value does not fit a transaction (the limit max_transaction_bytes)"
-            raise _RefusedError(cause, path_name(items[0][0][1]))
+            (_section, path), _value = items[0]
+            raise _RefusedError(cause, path_name(path))
         else:
             yield from self._updates(twin_id, twin, items[: len(items) // 2], entry)
             yield from self._updates(twin_id, twin, items[len(items) // 2 :], entry)
@@ -269,13 +263,14 @@ class TwinComparison:
         left_out = set[Key]()
         for entry in entries:
             for key, written in _items(entry):
-                value = self._comparison.fitted(model, _SLOTS[key[0]], key[1], written, entry)
+                section, path = key
+                value = self._comparison.fitted(model, _SLOTS[section], path, written, entry)
                 if key in values and identity(values[key]) != identity(value):
                     both = f"{value_text(values[key])} and {value_text(value)}"
                     detail = f"{_subject(twin_id, key)} is {both}"
                     if not self._comparison.contradiction(
                         entry.position,
-                        key[1],
+                        path,
                         detail,
                         in_one_table=entry.position.file == entries[0].position.file,
                     ):
@@ -325,46 +320,57 @@ def _items(entry: TwinEntry) -> Iterator[tuple[Key, Any]]:
 
 def _is_revised(key: Key, top: str | None) -> bool:
     """Returns whether a path is one that the reader of a building model fills."""
-    return bool(top) and key[0] is Section.REPORTED and key[1].partition("/")[0] in (top, "name")
+    section, path = key
+    return bool(top) and section is Section.REPORTED and path.partition("/")[0] in (top, "name")
 
 
-def _outdated(stored: _Values, values: _Values, top: str) -> list[Key]:
-    """Returns the stored paths of an element that its revised model no longer has."""
-    return [
-        key
-        for key in stored
-        if key not in values
-        and _is_revised(key, top)
-        and not any(type(values.get((key[0], parent))) is dict for parent in paths_above(key[1]))
-    ]
+def _remove_outdated(stored: _Values, values: _Values, top: str) -> _Values:
+    """Removes from `stored`, and returns, the values that a revised element no longer has."""
+    outdated = _Values()
+    for key in [*stored]:
+        if key in values or not _is_revised(key, top):
+            continue
+        section, path = key
+        if not any(type(values.get((section, parent))) is dict for parent in paths_above(path)):
+            outdated[key] = stored.pop(key)
+    return outdated
 
 
 def _difference(key: Key, previous: Any, value: Any, digests: Mapping[str, str]) -> str:
-    if key[1] in digests and ABSENT not in (previous, value):
-        return digests[key[1]]
+    _, path = key
+    if path in digests and ABSENT not in (previous, value):
+        return digests[path]
     old, new = ("nothing" if side is ABSENT else value_text(side) for side in (previous, value))
-    return f"{path_name(key[1])} from {old} to {new}"
+    return f"{path_name(path)} from {old} to {new}"
 
 
 def _subject(twin_id: str, key: Key) -> str:
-    desired = "desired " if key[0] is Section.DESIRED else ""
-    return f"{desired}{path_name(key[1])} of {twin_name(twin_id)}"
+    section, path = key
+    desired = "desired " if section is Section.DESIRED else ""
+    return f"{desired}{path_name(path)} of {twin_name(twin_id)}"
+
+
+def _refuse_unchangeable(twin: Twin, *, has_changes: bool, has_additions: bool) -> None:
+    if has_changes and twin.retired:
+        raise _RefusedError("the twin is retired, and takes no changes", "")
+    if has_additions and twin.partial:
+        cause = "this identity may not read all of the twin, so a value might be replaced unseen"
+        raise _RefusedError(cause, "")
 
 
 def _refuse_private(twin: Twin, key: Key, *, is_public: bool) -> None:
-    path = f"{key[0]}/{key[1]}/"
+    section, path = key
+    prefix = f"{section}/{path}/"
     for content in twin.contents:
         if is_public and content.erased:  # else the file may be older than the erasure
             continue
-        if path.startswith(f"{content.path}/") or content.path.startswith(path):
+        if prefix.startswith(f"{content.path}/") or content.path.startswith(prefix):
             cause = "the property is private in the ledger, and an import would make it public"
             if content.erased:
                 cause = "the property was private; --public shows it to every member for ever"
             cause += "; --ignore leaves out a column"
             options = "public ignore" if content.erased else "ignore"
-            raise _RefusedError(
-                advising(cause, options, Code.PROPERTY_IS_PRIVATE), path_name(key[1])
-            )
+            raise _RefusedError(advising(cause, options, Code.PROPERTY_IS_PRIVATE), path_name(path))
 
 
 def _refuse_new(twin: Twin, key: Key, stored: _Values, *, is_public: bool) -> None:

@@ -73,7 +73,8 @@ def events_in(values: Iterable[Any]) -> Iterator[Event | None]:
     parts = defaultdict[str, dict[int, str]](dict)
     for value in values:
         if isinstance(value, str) and (part := _PART.fullmatch(value)):
-            parts[part[1]][int(part[2])] = part[3]
+            digest, index, piece = part.groups()
+            parts[digest][int(index)] = piece
         else:
             yield _event(value)
     for digest, own in parts.items():

@@ -54,7 +54,7 @@ class Fact(NamedTuple):
     @classmethod
     def of(cls, time_us: int, entries: Mapping[str, str]) -> "Fact":
         """Leaves out the empty entries."""
-        return cls(time_us, tuple(sorted(entry for entry in entries.items() if entry[1])))
+        return cls(time_us, tuple(sorted((key, text) for key, text in entries.items() if text)))
 
 
 def is_fact(value: Any) -> TypeGuard[dict[str, str]]:

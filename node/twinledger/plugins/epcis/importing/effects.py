@@ -111,11 +111,11 @@ class Effects:
         }
         named = self.links(things, by_recorded=False)
         for link, position in self.links(things).items():
-            if link[0] not in things or link[2] not in things:
+            source_id, name, target_id = link
+            if source_id not in things or target_id not in things:
                 continue  # an event that is withdrawn creates no twin
-            source = things[link[0]]
-            name = link[1]
-            target = things[link[2]]
+            source = things[source_id]
+            target = things[target_id]
             holds = await self.outcomes.holds(source, name, target, is_stored=link in stored)
             is_declared = source.id in self.withdrawn or target.id in self.withdrawn
             if holds and not (link in stored or link in stated or is_declared):
@@ -203,9 +203,9 @@ def _last_us(facts: Iterable[Fact], name: str) -> int:
 
 
 async def _obstacle(things: Things, link: Link, *, adds: bool) -> str:
-    source = things[link[0]]
-    name = link[1]
-    target = things[link[2]]
+    source_id, name, target_id = link
+    source = things[source_id]
+    target = things[target_id]
     if await things.is_denied(source, f"relationship/{name}/{target.id}"):
         return FOREIGN
     of_ends = adds and (source.obstacle or target.obstacle or source.lacks(Slot.RELATIONSHIP, name))

@@ -180,28 +180,33 @@ class Outcomes:
             own = facts.get(path, [])
             choice = _Property(thing, path, undone.get(path, []), stated, new)
             values[path] = choice.value(own, Writers())
-            is_repeated = own and own[-1][1] not in new and own[-1][1] in stated
-            is_contested = thing.id in self._contested
-            if own and (is_contested or (is_repeated and not choice.has(own[-1][0]))):
+            if not own:
+                continue
+            last_value, last_fact = own[-1]
+            is_repeated = last_fact not in new and last_fact in stated
+            if thing.id in self._contested or (is_repeated and not choice.has(last_value)):
                 await self._vouching.read([thing])
                 values[path] = self._trusted_value(choice, own, self._vouching[thing.id])
         return values
 
     def _trusted_value(self, choice: "_Property", own: _Values, writers: Writers) -> Any:
         doubted = [
-            pair for pair in own if pair[1] in writers.doubted and pair[1] not in choice.stated
+            (value, fact)
+            for value, fact in own
+            if fact in writers.doubted and fact not in choice.stated
         ]
         ignored = {
             fact for value, fact in doubted if fact in writers.lacking or not choice.has(value)
         }
         value, by_trusted, by_all = (
-            choice.value([pair for pair in own if pair[1] not in left_out], writers)
+            choice.value([(given, fact) for given, fact in own if fact not in left_out], writers)
             for left_out in (ignored, {fact for _, fact in doubted}, ())
         )
         if doubted and not identity(value) == identity(by_trusted) == identity(by_all):
             passed_over = _NOT_RESTORED if choice.undone else _IGNORED
             doubt = _OBEYED if identity(value) != identity(by_trusted) else passed_over
-            self._doubts[doubt].append(f"{choice.name} (by {writers.name(doubted[-1][1])})")
+            _, last_doubted = doubted[-1]
+            self._doubts[doubt].append(f"{choice.name} (by {writers.name(last_doubted)})")
         return value
 
 
@@ -229,11 +234,11 @@ class _Property:
         """Returns the property's value after the facts in `ordered`."""
         stored = self._stored
         is_given = any(self.has(value) for value, _ in (*ordered, *self.undone))
+        last_value, last = ordered[-1] if ordered else (None, None)
         if self.undone and (stored is None or is_given):
-            return ordered[-1][0] if ordered else None
-        last = ordered[-1][1] if ordered else None
+            return last_value
         if last in self._new or (last in self.stated and last in writers.doubted):
-            return ordered[-1][0]
+            return last_value
         # An import writes a property before its facts, so a younger one is a person's or a rule's.
         origin = writers.origins.get(last) if last else None
         if stored and not (is_given and origin and stored.origin.height <= origin.height):

@@ -68,9 +68,17 @@ class SampleStager:
         """
         known = {(time_us, identity(value)) for time_us, value in recorded}
         known -= {(time_us, identity(value)) for time_us, value in again}
-        new = [pair for pair in wanted if (pair[0][0], identity(pair[0][1])) not in known]
-        positions = {sample[0]: position for sample, position in new}
-        beside = [(sample, positions[sample[0]]) for sample in recorded if sample[0] in positions]
+        new = [
+            ((time_us, value), position)
+            for (time_us, value), position in wanted
+            if (time_us, identity(value)) not in known
+        ]
+        positions = {time_us: position for (time_us, _), position in new}
+        beside = [
+            ((time_us, value), positions[time_us])
+            for time_us, value in recorded
+            if time_us in positions
+        ]
         self._uncounted += len(wanted) - len(new) - len(beside)
         self._text_count += len(wanted)
         self._stage(key, [*beside, *new], is_from_ledger=True)
@@ -91,8 +99,8 @@ class SampleStager:
         """Stages readings. The samples in `leaving` are withdrawn, so they cause no conflict."""
         units: dict[str, str] = {}
         for key, own in readings.items():
-            thing = things[key[0]]
-            series = key[1]
+            twin_id, series = key
+            thing = things[twin_id]
             is_denied = await things.is_denied(thing, f"telemetry/{series}")
             denial = FOREIGN if is_denied else ""
             if loss := thing.obstacle or denial or thing.lacks(Slot.SERIES, series):
@@ -101,11 +109,11 @@ class SampleStager:
             samples = [
                 ((reading.time_us, reading.value), entry.position) for reading, entry in own.items()
             ]
-            positions = {sample[0]: position for sample, position in samples}
+            positions = {time_us: position for (time_us, _), position in samples}
             beside = [
-                (sample, positions[sample[0]])
-                for sample in leaving.get(key, ())
-                if sample[0] in positions
+                ((time_us, value), positions[time_us])
+                for time_us, value in leaving.get(key, ())
+                if time_us in positions
             ]
             self._uncounted -= len(beside)
             self._stage(key, beside, is_from_ledger=True)

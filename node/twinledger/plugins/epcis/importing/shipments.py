@@ -304,8 +304,11 @@ class Shipments:
             for approval, move in self._approvals.get(twin_id, ())
             if approval.status is ApprovalStatus.EXECUTED and custody is None
         ]
-        earlier = [move for move in moves if move[1] <= event.time_us]
-        return bool(earlier) and max(earlier, key=lambda move: move[1])[0] == self._member
+        earlier = [(receiver, at_us) for receiver, at_us in moves if at_us <= event.time_us]
+        if not earlier:
+            return False
+        last_receiver, _ = max(earlier, key=lambda move: move[1])
+        return last_receiver == self._member
 
     async def _accept(
         self,

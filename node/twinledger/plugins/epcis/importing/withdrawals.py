@@ -91,8 +91,9 @@ class Withdrawals:
         """
         due: Readings = {}
         for key, own in wrong.items():
-            thing = things.get(key[0])
-            if not (thing and thing.twin) or thing.lacks(Slot.SERIES, key[1]):
+            twin_id, series = key
+            thing = things.get(twin_id)
+            if not (thing and thing.twin) or thing.lacks(Slot.SERIES, series):
                 continue
             readings = {
                 reading: entry for reading, entry in own.items() if reading not in kept.get(key, ())
@@ -102,18 +103,19 @@ class Withdrawals:
                 is_done = (READING_REASON + entry.event.digest, reading.time_us) in done
                 if _stored(thing, reading) not in recorded or is_done:
                     continue
-                if await things.is_denied(thing, f"telemetry/{key[1]}"):
+                if await things.is_denied(thing, f"telemetry/{series}"):
                     self._denied += 1
                 else:
                     due.setdefault(key, {})[reading] = entry
         upheld = await _upheld(client, things.member, due, void) if due else {}
         for key, own in due.items():
+            twin_id, series = key
             by_reason: dict[str, _Withdrawal] = {}
             for reading, entry in own.items():
-                if member := upheld.get((key[0], reading)):
-                    self._upheld.append(f"{key[1]} of {twin_name(key[0])} by {member}")
+                if member := upheld.get((twin_id, reading)):
+                    self._upheld.append(f"{series} of {twin_name(twin_id)} by {member}")
                     continue
-                sample = _stored(things[key[0]], reading)
+                sample = _stored(things[twin_id], reading)
                 reason = READING_REASON + entry.event.digest
                 withdrawal = _Withdrawal(*key, reason, [], entry.position)
                 by_reason.setdefault(reason, withdrawal).samples.append(sample)
