@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from functools import cache
 from typing import TYPE_CHECKING, ClassVar, Final
 
-from twinledger.bulk.records import Record, StandardEntry
+from twinledger.bulk.records import FormatEntry, Record
 from twinledger.bulk.source_file import SourceFile
 from twinledger.client.content.guards import ContentGuard
 from twinledger.core.inputs.findings import findings
@@ -20,8 +20,8 @@ from twinledger.system.warning import warn
 
 if TYPE_CHECKING:
     from twinledger.bulk.exporting.documents import DocumentExport
+    from twinledger.bulk.importing.format_planner import FormatPlanner
     from twinledger.bulk.importing.plan import Choices
-    from twinledger.bulk.importing.standard import Standard
     from twinledger.bulk.writers.writer import Output
 
 _SIGNATURE_BYTES: Final = 8192
@@ -64,9 +64,9 @@ class Format(ContentGuard):
         raise NotImplementedError
 
     def plan(
-        self, entries: Sequence[StandardEntry], choices: "Choices", timeout_seconds: float | None
-    ) -> "Standard":
-        """Returns the planner of the `StandardEntry`s that `read` has yielded, if it yields any."""
+        self, entries: Sequence[FormatEntry], choices: "Choices", timeout_seconds: float | None
+    ) -> "FormatPlanner":
+        """Returns the planner of the `FormatEntry`s that `read` has yielded, if it yields any."""
         raise NotImplementedError
 
     def writer(self) -> "type[Output]":

@@ -415,7 +415,7 @@ class Design(NamedTuple):
 
     Attributes:
         file: What messages call the file, as in the positions of its entries.
-        top: The first segment of all paths that the reader fills.
+        path_root: The first segment of all paths that the reader fills.
         attachment_name: The name under which the file is attached to its design.
         suffixes: The endings of such files, which are no part of a design's name.
         digests: The paths whose values are digests, each with the word for a change of it.
@@ -426,7 +426,7 @@ class Design(NamedTuple):
     """
 
     file: str
-    top: str
+    path_root: str
     attachment_name: str
     suffixes: tuple[str, ...]
     digests: Mapping[str, str] = {}
@@ -440,7 +440,7 @@ class Design(NamedTuple):
         return re.split(r"[\\/:]", self.file)[-1]
 
 
-class StandardEntry(NamedTuple):
+class FormatEntry(NamedTuple):
     """An entry, such as an event, whose records depend on the ledger. Its format plans it.
 
     Attributes:
@@ -457,7 +457,7 @@ class StandardEntry(NamedTuple):
 Record: TypeAlias = (
     ModelDocument
     | Design
-    | StandardEntry
+    | FormatEntry
     | TwinEntry
     | RelationshipEntry
     | SampleRun

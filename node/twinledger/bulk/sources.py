@@ -80,8 +80,8 @@ def opened_source(source: Any) -> Iterator[OpenSource]:
 @contextmanager
 def _copied(stream: BinaryIO) -> Iterator[Path]:
     """Copies a stream into a temporary file, because readers look ahead and go back."""
-    with closing(TemporaryFolder()) as top:
-        copy = top.path / "copy"
+    with closing(TemporaryFolder()) as temporary:
+        copy = temporary.path / "copy"
         with errors_naming(copy, Code.FILE_UNREADABLE), copy.open("wb") as file:
             shutil.copyfileobj(stream, file)
         yield copy

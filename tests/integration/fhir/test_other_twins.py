@@ -170,7 +170,7 @@ def test_an_erasure_finds_a_contained_reference_that_an_older_index_lacks(clinic
     specimen = {"resourceType": "Specimen", "id": "s", "subject": P1}
     with monkeypatch.context() as patch:
         patch.setattr(register, "json", SimpleNamespace(dumps=older_line, loads=json.loads))
-        patch.setattr(filing, "_indexed", lambda _, resource: resource.aliases)
+        patch.setattr(filing, "_names_to_index", lambda _, resource: resource.aliases)
         clinic.load(patient(), observation(None, of="Device/d1", contained=[specimen]))
     with pytest.raises(LedgerError, match="name this patient"):
         clinic.ledger.content.erase(clinic.twins()["p1"].id, everything=True)

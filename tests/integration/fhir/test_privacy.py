@@ -194,7 +194,10 @@ def test_an_import_that_another_overtakes_overwrites_nothing(clinic, monkeypatch
     clinic.load(observation(None, 63))
     with monkeypatch.context() as patch:  # as on another machine, just after its last check
         patch.setattr("twinledger.bulk.importing.importer.Importer._is_outdated", is_never)
-        patch.setattr("twinledger.bulk.importing.journal.Journal.mark", lambda _: late._work.mark)
+        patch.setattr(
+            "twinledger.bulk.importing.journal.Journal.change_token",
+            lambda _: late._work.change_token,
+        )
         with pytest.raises(LedgerError, match="perhaps another import"):
             clinic.ledger.imports.run(late)
     clinic.load(observation(None, 62))

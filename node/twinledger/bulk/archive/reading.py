@@ -123,7 +123,7 @@ class _Archive:
         self._copies: TemporaryFolder | None = None
         self._file_count = 0
         position = Position(f"{name}/{manifest.MANIFEST}")
-        raw = self._whole(manifest.MANIFEST, _MANIFEST_BYTES_MAX)
+        raw = self._read_member(manifest.MANIFEST, _MANIFEST_BYTES_MAX)
         with _faults_at(position):
             self._manifest = json_form.parse(raw.decode("utf-8-sig"))
             version = _field(self._manifest, "version", int)
@@ -151,7 +151,7 @@ class _Archive:
 
     def document(self, member: str) -> bytes:
         """Returns a file of models."""
-        raw = self._whole(member, parser.DOCUMENT_BYTES_MAX)
+        raw = self._read_member(member, parser.DOCUMENT_BYTES_MAX)
         with _faults_at(Position(f"{self._name}/{member}")):
             models = json_form.parse(raw.decode("utf-8-sig"))
         self._check_count(member, len(models) if isinstance(models, list) else 1, "models")
@@ -267,7 +267,7 @@ class _Archive:
             )
             raise LedgerError(Code.FILE_UNREADABLE, detail)
 
-    def _whole(self, member: str, bytes_max: int) -> bytes:
+    def _read_member(self, member: str, bytes_max: int) -> bytes:
         with self._open(member) as stream:
             raw = stream.read(bytes_max + 1)
         if len(raw) > bytes_max:

@@ -18,5 +18,5 @@ Then the steps themselves:
 
 ``rights`` and ``private_content`` compare and send what only an archive has.
 ``designs/`` revises building models, by their ``design_versions``, as ``design_revisions`` reports.
-A format that plans its entries itself supplies a ``standard``.
+A format that plans its entries itself supplies a ``format_planner``.
 """

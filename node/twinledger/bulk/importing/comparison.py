@@ -342,12 +342,12 @@ def label_advice(label: str) -> str:
     return f"--label {argument(label)} keeps the type a free label"
 
 
-def identity(value: Any) -> Hashable:
-    """Returns what equal values share: 5 equals 5.0, but not true."""
+def comparison_key(value: Any) -> Hashable:
+    """Returns a hashable key that equal values share: 5 equals 5.0, but not true."""
     if type(value) is list:
-        return list, tuple(map(identity, value))
+        return list, tuple(map(comparison_key, value))
     if type(value) is dict:
-        return dict, frozenset((key, identity(item)) for key, item in value.items())
+        return dict, frozenset((key, comparison_key(item)) for key, item in value.items())
     if type(value) is Timestamp:
         return Timestamp, value.us
     hashable: Hashable = (bool, value) if type(value) is bool else value

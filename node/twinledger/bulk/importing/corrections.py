@@ -19,7 +19,7 @@ _HOURS_PER_CALL: Final = 24
 _EXAMPLES_MAX: Final = 10
 
 
-class _Planned(NamedTuple):
+class _PlannedChange(NamedTuple):
     position: Position
     change: SampleChange
 
@@ -35,16 +35,16 @@ class PlannedCorrections:
     def __init__(self) -> None:
         self.reason = ""
         self.count: int = 0
-        self._planned = defaultdict[tuple[str, str], list[_Planned]](list)
+        self._planned = defaultdict[tuple[str, str], list[_PlannedChange]](list)
         self._names: dict[tuple[str, str], str] = {}
 
     def add(self, series: StagedSeries, position: Position, change: SampleChange) -> None:
         """Notes a change. The changes of one series come in the order of time."""
         self._names[series.twin_id, series.path] = str(series)
-        self._planned[series.twin_id, series.path].append(_Planned(position, change))
+        self._planned[series.twin_id, series.path].append(_PlannedChange(position, change))
         self.count += 1
 
-    def firsts(self) -> dict[tuple[str, str], _Planned]:
+    def firsts(self) -> dict[tuple[str, str], _PlannedChange]:
         """Returns the first change of each series, after its position."""
         return {key: changes[0] for key, changes in self._planned.items()}
 

@@ -18,7 +18,7 @@ from twinledger.bulk.importing.comparison import Comparison, Write
 from twinledger.bulk.importing.findings import TWIN_REFUSED, Problems, cause_of
 from twinledger.bulk.importing.journal import Journal
 from twinledger.bulk.importing.plan import ImportCounts, ImportResult
-from twinledger.bulk.importing.route_steps import completed
+from twinledger.bulk.importing.route_steps import complete_migration
 from twinledger.bulk.importing.routes import PRESENT
 from twinledger.bulk.importing.sample_writes import PER_BLOCK, SamplePacker, position_of
 from twinledger.bulk.records import Position, Refusal
@@ -179,7 +179,9 @@ class Delivery(Courier):
         for stage, writes in comparison.stages:
             migrated = {write.message().migrate_twin.twin_id for write in writes}
             twins = await self._read(reads, migrated.difference([""], self._causes))
-            steps = (completed(write, twins.get(write.twins[0]), comparison) for write in writes)
+            steps = (
+                complete_migration(write, twins.get(write.twins[0]), comparison) for write in writes
+            )
             await self.send(transactions_of(steps, comparison.limits))
             if stage != PRESENT:
                 packer = self._packer._replace(stage=stage)

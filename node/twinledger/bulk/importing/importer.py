@@ -22,6 +22,7 @@ from twinledger.bulk.importing.delivery import (
     planned_transactions,
     transactions_of,
 )
+from twinledger.bulk.importing.format_planner import Client, FormatPlanner
 from twinledger.bulk.importing.journal import Journal
 from twinledger.bulk.importing.lookups import existing_twins
 from twinledger.bulk.importing.plan import (
@@ -36,7 +37,6 @@ from twinledger.bulk.importing.private_content import send_private_content
 from twinledger.bulk.importing.reading import read_sources
 from twinledger.bulk.importing.sample_writes import SamplePacker
 from twinledger.bulk.importing.staging import Staging
-from twinledger.bulk.importing.standard import Client, Standard
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.temporary import TemporaryFolder
 from twinledger.client.connection.session import Session
@@ -83,12 +83,12 @@ class Importer:
         saved = TableMapping.load(Path(mapping_file)) if mapping_file else TableMapping()
         mapping = saved.merged(TableMapping.of(options))
         staging = await self._read(sources, mapping.given() | choices._asdict())
-        standard = self._standard(staging, choices)
+        format_planner = self._format_planner(staging, choices)
         _check_options(staging, choices)
-        if standard:
-            standard.model = mapping.model or ""
-        request = Request(staging, mapping.model or "", choices, mapping.label, standard)
-        return await self._compare(request, Journal(self.session.chain_id).mark())
+        if format_planner:
+            format_planner.model = mapping.model or ""
+        request = Request(staging, mapping.model or "", choices, mapping.label, format_planner)
+        return await self._compare(request, Journal(self.session.chain_id).change_token())
 
     async def run(self, plan: ImportPlan, *, exactly: bool) -> ImportResult:
         """See `Imports.run`."""
@@ -100,11 +100,11 @@ class Importer:
             return ImportResult(ImportCounts(), 0, 0)
         self.writer.sender.signer()  # it raises if nobody signs
         journal = Journal(self.session.chain_id)
-        async with journal.locked(lambda: self._wait("another import")) as mark:
-            if mark != work.mark or await self._is_outdated(work):
+        async with journal.locked(lambda: self._wait("another import")) as change_token:
+            if change_token != work.change_token or await self._is_outdated(work):
                 await journal.settle(self.session, lambda: self._wait("an interrupted import"))
                 earlier = plan
-                plan = await self._compare(work.request, mark)
+                plan = await self._compare(work.request, change_token)
                 if exactly and plan != earlier:
                     raise LedgerError(Code.CONFIRMATION_OUTDATED, "the ledger has changed since")
                 plan.check()
@@ -115,7 +115,7 @@ class Importer:
             # The plan was checked as a whole, so no correction may stop it half way.
             with _consent_of(work.request), consenting(allow_commands=True):
                 result = await self._send_quietly(plan, journal)
-                if work.request.standard and work.request.standard.has_second_pass:
+                if work.request.format_planner and work.request.format_planner.has_second_pass:
                     return await self._second_pass(plan, result, journal)
                 return result
 
@@ -124,7 +124,7 @@ class Importer:
     ) -> ImportResult:
         work = _work_of(plan)
         try:
-            (rest := await self._compare(work.request, work.mark)).check()
+            (rest := await self._compare(work.request, work.change_token)).check()
         except LedgerError as error:
             raise incomplete(error, first) from error
         warn(
@@ -141,9 +141,9 @@ class Importer:
             first.firings + second.firings,
         )
 
-    def _standard(self, staging: Staging, choices: Choices) -> Standard | None:
+    def _format_planner(self, staging: Staging, choices: Choices) -> FormatPlanner | None:
         planning = _planning_format(staging)
-        entries = staging.standard_entries
+        entries = staging.format_entries
         return planning.plan(entries, choices, self.timeout_seconds) if planning else None
 
     async def _is_outdated(self, work: Work) -> bool:
@@ -153,11 +153,11 @@ class Importer:
         """
         known = work.comparison.existing
         twin_ids = work.comparison.changed_twins()
-        if not (twin_ids or work.request.standard):
+        if not (twin_ids or work.request.format_planner):
             return False
         if await self.session.linearize(self.timeout_seconds) == work.height:
             return False
-        if work.request.standard or work.comparison.new["removed_twins"]:
+        if work.request.format_planner or work.comparison.new["removed_twins"]:
             return True  # it has read more than these twins
         if any(twin_id in known for twin_id, _ in work.request.staging.private):
             return True  # a segment changes no twin's version
@@ -199,10 +199,10 @@ class Importer:
             reading.cancel()
         return staging
 
-    async def _compare(self, request: Request, mark: str) -> ImportPlan:
+    async def _compare(self, request: Request, change_token: str) -> ImportPlan:
         planner = Planner(self.session, self.writer, self.reads, request, self.timeout_seconds)
         with _consent_of(request):
-            return await self._with_firings(await planner.plan(mark, self.progress))
+            return await self._with_firings(await planner.plan(change_token, self.progress))
 
     async def _with_firings(self, plan: ImportPlan) -> ImportPlan:
         work = _work_of(plan)
@@ -213,10 +213,10 @@ class Importer:
     async def _send_quietly(self, plan: ImportPlan, journal: Journal) -> ImportResult:
         """Sends, and passes on only the first few warnings of each kind: each twin may have one."""
         by_code = defaultdict[str, list[Finding]](list)
-        standard = _work_of(plan).request.standard
+        format_planner = _work_of(plan).request.format_planner
 
         def keep(finding: Finding) -> None:
-            finding = standard.reworded(finding) if standard else finding
+            finding = format_planner.reworded(finding) if format_planner else finding
             kept = by_code[finding.code]
             if finding not in kept:
                 if len(kept) < _WARNINGS_MAX:
@@ -246,18 +246,18 @@ class Importer:
             # private. That would double the work.
             await self.session.nodes.prefer(self.session.is_own)
         client = Client(self.session, self.writer, self.reads)
-        standard = work.request.standard
+        format_planner = work.request.format_planner
         try:
-            if standard:
-                await standard.send_first(client, delivery)
+            if format_planner:
+                await format_planner.send_first(client, delivery)
             await delivery.send(work.models, in_order=True)
             if comparison.firsts:
                 await delivery.send(transactions_of(comparison.firsts, limits), in_order=True)
             await delivery.send_stages(comparison)
             await delivery.send_graph(comparison)
             await delivery.send(transactions_of(comparison.read_denials, limits))
-            if standard:
-                await standard.send_before_samples(client, delivery)
+            if format_planner:
+                await format_planner.send_before_samples(client, delivery)
             await delivery.send_samples(has_rules=plan.new.samples > 0 and await self._has_rules())
             await self._correct(client, comparison.corrections, delivery)
             for attachment in work.attachments:
@@ -265,8 +265,8 @@ class Importer:
             await send_private_content(
                 client, work.private_writes, work.request.choices, delivery, self.timeout_seconds
             )
-            if standard:
-                await standard.send_last(client, delivery)
+            if format_planner:
+                await format_planner.send_last(client, delivery)
             await delivery.send(transactions_of(comparison.retirements, limits))
             await delivery.send(transactions_of(comparison.rights, limits), in_order=True)
         except LedgerError as error:
@@ -303,7 +303,7 @@ def _consent_of(request: Request) -> AbstractContextManager[None]:
 
 def _planning_format(staging: Staging) -> Format | None:
     """Returns the format that plans the entries itself. Raises BAD_REQUEST if there are others."""
-    if not (entries := staging.standard_entries):
+    if not (entries := staging.format_entries):
         return None
     name = entries[0].format
     planning = formats().loaded[name]

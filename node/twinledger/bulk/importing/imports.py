@@ -127,13 +127,22 @@ class Imports:
         return await importer.plan(sources, mapping, options, choices)
 
     def _importer(
-        self, progress: ProgressCallback | None, seconds: float | None, entries_max: int | None
+        self,
+        progress: ProgressCallback | None,
+        timeout_seconds: float | None,
+        entries_max: int | None,
     ) -> "Importer":
         # It takes long to load, and most programs never use it.
         from twinledger.bulk.importing.importer import Importer  # noqa: PLC0415
 
         return Importer(
-            self._session, self._writer, self._reads, self._history, progress, seconds, entries_max
+            self._session,
+            self._writer,
+            self._reads,
+            self._history,
+            progress,
+            timeout_seconds,
+            entries_max,
         )
 
     async def run(

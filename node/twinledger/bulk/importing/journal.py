@@ -36,8 +36,8 @@ class Journal:
     def __init__(self, chain_id: bytes) -> None:
         self._folder = platform.state_folder() / "imports" / chain_id.hex()
 
-    def mark(self) -> str:
-        """Returns a text that differs from every later one, unless no import writes in between."""
+    def change_token(self) -> str:
+        """Returns a token that stays the same only as long as no import writes."""
         text = ""
         with suppress(OSError):  # there has been no import yet, or `locked` will report it
             text = (self._folder / "lock").read_text("utf-8", errors="replace")
@@ -45,7 +45,7 @@ class Journal:
 
     @asynccontextmanager
     async def locked(self, waiting: Callable[[], object]) -> AsyncIterator[str]:
-        """Waits until no other import runs, and yields the `mark` of that moment."""
+        """Waits until no other import runs, and yields the `change_token` of that moment."""
         try:
             self._folder.mkdir(parents=True, exist_ok=True)
             (self._folder / "lock").touch()
@@ -66,10 +66,10 @@ class Journal:
             while not platform.try_lock(lock.fileno()):
                 waiting()
                 await asyncio.sleep(_POLL_SECONDS)
-            mark = self.mark()
+            change_token = self.change_token()
             write(_RUNNING)
             try:
-                yield mark
+                yield change_token
             finally:
                 if not self._entries():
                     write(secrets.token_hex(32))

@@ -26,9 +26,12 @@ _LISTING_FROM: Final = 64
 
 
 async def existing_twins(
-    reads: Reads, twin_ids: Collection[str], whole: Collection[str], note: Callable[[int], None]
+    reads: Reads,
+    twin_ids: Collection[str],
+    complete_ids: Collection[str],
+    note: Callable[[int], None],
 ) -> dict[str, TwinSummary]:
-    """Returns the twins of `twin_ids` that exist. Each one that is also in `whole` is a `Twin`.
+    """Returns the twins of `twin_ids` that exist. Each one in `complete_ids` is a `Twin`.
 
     A node that leaves one out of its list gains nothing: the ledger rejects its creation, and
     nothing else is then sent for it.
@@ -37,7 +40,7 @@ async def existing_twins(
     unread = [*twin_ids]
     if len(twin_ids) >= _LISTING_FROM:
         twins = await _listed(reads, sorted(twin_ids))
-        unread = [twin for twin in twins if twin in whole]
+        unread = [twin for twin in twins if twin in complete_ids]
 
     async def read(twin_id: str) -> None:
         with suppress_codes(Code.TWIN_NOT_FOUND):
@@ -83,8 +86,8 @@ async def incoming_count(session: Session, target: str, timeout_seconds: float |
     )
 
 
-def whole(twin: TwinSummary | None) -> Twin | None:
-    """Returns a twin of `existing_twins` that was asked for whole; None if it does not exist."""
+def as_complete_twin(twin: TwinSummary | None) -> Twin | None:
+    """Returns a result of `existing_twins` if it is a complete `Twin`, and otherwise None."""
     return twin if isinstance(twin, Twin) else None
 
 

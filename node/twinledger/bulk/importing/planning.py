@@ -12,6 +12,7 @@ from twinledger.bulk.importing.answers import answers_for
 from twinledger.bulk.importing.comparison import Comparison, Write, label_advice
 from twinledger.bulk.importing.designs.attachment import Attachment, plan_attachment
 from twinledger.bulk.importing.designs.steps import Revisions
+from twinledger.bulk.importing.format_planner import Client, FormatPlanner
 from twinledger.bulk.importing.graph.relationships import RelationshipComparison
 from twinledger.bulk.importing.graph.twins import TwinComparison, bare_entry
 from twinledger.bulk.importing.lookups import ModelLibrary, existing_twins
@@ -33,7 +34,6 @@ from twinledger.bulk.importing.samples.routing import Router
 from twinledger.bulk.importing.samples.second_names import find_second_names
 from twinledger.bulk.importing.simulations import Simulations
 from twinledger.bulk.importing.staging import Staging
-from twinledger.bulk.importing.standard import Client, Standard
 from twinledger.bulk.properties import is_label
 from twinledger.bulk.records import Fate, Item, Position, TwinEntry, advising
 from twinledger.client.connection.session import Session
@@ -83,14 +83,14 @@ class Request:
     Attributes:
         model: The model of the twins that only samples name.
         labels: The types that stand for no model, whatever their names; `*` for all.
-        standard: The planner of a format's own entries. `staging` then has only remarks.
+        format_planner: The planner of a format's own entries. `staging` then has only remarks.
     """
 
     staging: Staging
     model: str
     choices: Choices
     labels: tuple[str, ...] = ()
-    standard: Standard | None = None
+    format_planner: FormatPlanner | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,14 +99,14 @@ class Work:
 
     Attributes:
         chain_id: The ledger that it was made for.
-        mark: The journal's mark from before the ledger was read.
+        change_token: The journal's `change_token` from before the ledger was read.
         height: The ledger's height at that time.
         models: The operations that register models, for each transaction.
     """
 
     request: Request
     chain_id: bytes
-    mark: str
+    change_token: str
     height: int
     models: list[list[Write]]
     comparison: Comparison
@@ -152,25 +152,25 @@ class Planner:
         self._reads = reads
         self._request = request
         self._staging = request.staging
-        self._seconds = timeout_seconds
+        self._timeout_seconds = timeout_seconds
         self._client = Client(session, writer, reads)
         self._simulations = Simulations(session, writer, timeout_seconds)
         self._files: list[Attachment] = []
         self._private_writes: list[PrivateWrite] = []
 
-    async def plan(self, mark: str, progress: ProgressCallback | None) -> ImportPlan:
+    async def plan(self, change_token: str, progress: ProgressCallback | None) -> ImportPlan:
         """Returns the plan. What the SDK would warn of becomes a part of it."""
         warnings: list[Finding] = []
         with redirected(warnings.append):
             # The comparison must see the writes that other nodes have acknowledged.
-            height = await self._session.linearize(self._seconds)
-            client, standard = self._client, self._request.standard
-            if standard:
+            height = await self._session.linearize(self._timeout_seconds)
+            client, format_planner = self._client, self._request.format_planner
+            if format_planner:
                 self._staging = self._request.staging.remarks_only(self._session.time.now_us)
-                await standard.stage(client, self._staging)
+                await format_planner.stage(client, self._staging)
             models, comparison = await self._compare(progress)
-            if standard:
-                await standard.compare(client, comparison)
+            if format_planner:
+                await format_planner.compare(client, comparison)
             await self._simulations.run(comparison, [write for model in models for write in model])
         request, staging = self._request, self._staging
         accounts = comparison.accounts
@@ -198,7 +198,7 @@ class Planner:
             _work=Work(
                 request,
                 self._session.chain_id,
-                mark,
+                change_token,
                 height,
                 models,
                 comparison,
@@ -220,7 +220,7 @@ class Planner:
     ) -> tuple[list[list[Write]], Comparison]:
         """Returns the transactions that register models, and the comparison of all the rest."""
         staging, reads, choices = self._staging, self._reads, self._request.choices
-        state = await reads.consortium(self._seconds, allow_uncertified=False)
+        state = await reads.consortium(self._timeout_seconds, allow_uncertified=False)
         agreed, now_us = state.consortium, self._session.time.now_us
         requires_models = bool(agreed.rules.require_models)
         changed, named = _changed_and_named_twins(staging)
@@ -230,9 +230,9 @@ class Planner:
         # 1. Read what the ledger has.
         models: Sequence[Model] = ()
         if staging.documents:
-            models = await parse_documents(reads, staging.documents, self._seconds)
+            models = await parse_documents(reads, staging.documents, self._timeout_seconds)
         existing = await existing_twins(reads, named, changed, note)
-        designs = Revisions(self._client, staging, existing, self._seconds)
+        designs = Revisions(self._client, staging, existing, self._timeout_seconds)
         await designs.read(choices.design, agreed.limits.max_relationships)
         comparison = Comparison(
             staging, agreed.limits, choices.on_conflict, existing, ModelLibrary(reads)
@@ -250,7 +250,9 @@ class Planner:
         router = await self._find_routes(comparison, new_models, requires_models=requires_models)
         new_twins = {twin_id: entries[twin_id] for twin_id in entries.keys() - existing.keys()}
         private = await self._find_private(comparison, _models_of(new_twins, model_ids))
-        doubts = await doubtful_twins(self._session, comparison, new_twins, choices, self._seconds)
+        doubts = await doubtful_twins(
+            self._session, comparison, new_twins, choices, self._timeout_seconds
+        )
         self._note_implied(comparison, [twin_id for twin_id in implied if twin_id not in doubts])
 
         # 3. Plan the writes.
@@ -269,7 +271,7 @@ class Planner:
         labels = {entry.model for of_twin in entries.values() for entry in of_twin}
         model_ids = await self._model_ids(comparison, entries, models)
         needed = {*labels, *model_ids.values(), *comparison.models.values()}
-        await comparison.library.load(needed, self._seconds)
+        await comparison.library.load(needed, self._timeout_seconds)
         return model_ids
 
     async def _find_routes(
@@ -279,7 +281,9 @@ class Planner:
         router = Router(comparison, self._simulations.is_denied, requires_models=requires_models)
         if router.has_work:
             registered = await model_parents(PlainReads(self._session))
-            await router.find([*registered, *(model.id for model in new_models)], self._seconds)
+            await router.find(
+                [*registered, *(model.id for model in new_models)], self._timeout_seconds
+            )
         return router
 
     async def _compare_twins(
@@ -304,23 +308,27 @@ class Planner:
         async for step in _in_turns(steps, note, len(self._staging.relationships)):
             step()
         await self._conclude(designs, comparison)
-        await relationships.warn_of_hubs(self._session, self._seconds)
+        await relationships.warn_of_hubs(self._session, self._timeout_seconds)
 
     async def _compare_rights_and_content(self, comparison: Comparison, agreed: Consortium) -> None:
         client, choices = self._client, self._request.choices
         if self._staging.private_entries:
             self._session.check_private_write()
-            content = ContentComparison(client, comparison, choices, self._seconds)
+            content = ContentComparison(client, comparison, choices, self._timeout_seconds)
             self._private_writes = await content.run()
         if self._staging.rights:
             members = [member.name for member in agreed.members]
-            await RightsComparison(client, comparison, members, self._seconds).run()
+            await RightsComparison(client, comparison, members, self._timeout_seconds).run()
 
     async def _conclude(self, designs: Revisions, comparison: Comparison) -> None:
         designs.conclude(comparison)
         for revision in designs.revisions:
             if file := await plan_attachment(
-                self._client, comparison, revision, self._request.choices.attach_for, self._seconds
+                self._client,
+                comparison,
+                revision,
+                self._request.choices.attach_for,
+                self._timeout_seconds,
             ):
                 self._files.append(file)
 
@@ -330,7 +338,7 @@ class Planner:
         """Returns the plan of the private series, or None if the ledger's protocol has none."""
         asked = self._request.choices.privacy
         if Feature.PRIVATE_SERIES.is_in(comparison.protocol):
-            private = private_module.PrivatePlan(self._writer, comparison, self._seconds)
+            private = private_module.PrivatePlan(self._writer, comparison, self._timeout_seconds)
             await private.find(asked, new_models)
             return private
         if asked.is_asked or any(series.was_private for series in self._staging.series.values()):
@@ -369,7 +377,7 @@ class Planner:
         """Returns the models to register. Where an id is taken, the ledger's model counts."""
         if not models:
             return []
-        registered = await self._reads.models([model.id for model in models], self._seconds)
+        registered = await self._reads.models([model.id for model in models], self._timeout_seconds)
         new = [model for model in models if model.id not in registered]
         comparison.library.add(new)
         comparison.new["models"] = len(new)
@@ -383,7 +391,7 @@ class Planner:
             else:
                 comparison.conflict(Position(model.id), _OTHER_MODEL, detail)
         if comparison.present["models"] < len(registered):
-            await comparison.library.load((), self._seconds)
+            await comparison.library.load((), self._timeout_seconds)
             for model in new:  # it raises for one that does not fit the ledger's version
                 comparison.library.get(model.id)
         if new:
@@ -442,7 +450,7 @@ class Planner:
         names = await self._writer.planner.resolver.names(labels - free, new_ids=new_ids)
         model_ids = {}
         for label in sorted(labels):
-            model = label if label in free else _resolved(names, label)
+            model = label if label in free else _resolve_label(names, label)
             if not is_label(model):
                 with suppress_codes(Code.BAD_TWIN_ID):  # the twin is then refused for its model
                     model = self._staging.naming.twin_id(model)
@@ -466,7 +474,7 @@ def _changed_and_named_twins(staging: Staging) -> tuple[set[str], set[str]]:
     return changed, named
 
 
-def _resolved(names: ModelNames, label: str) -> str:
+def _resolve_label(names: ModelNames, label: str) -> str:
     """Returns what a type in a file stands for, or raises BAD_MODEL with the option that helps."""
     try:
         return names.resolve(label)

@@ -15,9 +15,9 @@ from twinledger.bulk.importing.comparison import Comparison
 from twinledger.bulk.importing.delivery import Delivery
 from twinledger.bulk.importing.designs.ownership import author_of
 from twinledger.bulk.importing.findings import TWIN_REFUSED
-from twinledger.bulk.importing.lookups import whole
+from twinledger.bulk.importing.format_planner import Client
+from twinledger.bulk.importing.lookups import as_complete_twin
 from twinledger.bulk.importing.plan import Choices
-from twinledger.bulk.importing.standard import Client
 from twinledger.bulk.records import PrivateEntry
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.staging import Source, Stager, Terms
@@ -53,11 +53,15 @@ class ContentComparison:
     """Finds the private values and files that one import has to store."""
 
     def __init__(
-        self, client: Client, comparison: Comparison, choices: Choices, seconds: float | None
+        self,
+        client: Client,
+        comparison: Comparison,
+        choices: Choices,
+        timeout_seconds: float | None,
     ) -> None:
         self._comparison = comparison
         self._choices = choices
-        self._seconds = seconds
+        self._timeout_seconds = timeout_seconds
         self._opener = Opener(client.session)
         self._stager = Stager(client.writer, self._opener)
         self._author = author_of(client)
@@ -89,7 +93,7 @@ class ContentComparison:
 
     async def _compare(self, entry: PrivateEntry, hashes: bytes) -> PrivateWrite | None:
         comparison = self._comparison
-        twin = whole(comparison.existing.get(entry.twin))
+        twin = as_complete_twin(comparison.existing.get(entry.twin))
         contents = twin.contents if twin else ()
         stored = next((content for content in contents if content.path == entry.path), None)
         if stored is not None and not await self._replaces(entry, hashes, stored):
@@ -104,7 +108,7 @@ class ContentComparison:
         if stored.erased:
             self._refuse(entry, _ERASED)
             return False
-        (opened,) = await self._opener.records([stored], self._seconds, is_past=False)
+        (opened,) = await self._opener.records([stored], self._timeout_seconds, is_past=False)
         if opened.error is not None:
             self._refuse(entry, f"{_UNREADABLE} ({opened.error.code})")
             return False
@@ -152,7 +156,7 @@ async def send_private_content(
     writes: Iterable[PrivateWrite],
     choices: Choices,
     delivery: Delivery,
-    seconds: float | None,
+    timeout_seconds: float | None,
 ) -> None:
     """Stores values and files, for several twins at a time."""
     stager = Stager(client.writer, Opener(client.session))
@@ -167,9 +171,9 @@ async def send_private_content(
             with _open(entry) as file:
                 size = file.seek(0, io.SEEK_END)
                 source = Source(entry.path, file, size, entry.media_type, entry.name)
-                terms = Terms(readers, choices.copies, None, None, seconds)
+                terms = Terms(readers, choices.copies, None, None, timeout_seconds)
                 puts = await stager.stage(twin_id, [source], terms)
-            receipt = await client.writer.commit_all(puts, seconds)
+            receipt = await client.writer.commit_all(puts, timeout_seconds)
             delivery.note_recorded(_kind(entry), 1, [receipt])
 
     await for_each(by_twin, send)

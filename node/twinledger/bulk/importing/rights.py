@@ -12,7 +12,7 @@ from typing import Final
 from twinledger.bulk.importing.comparison import Comparison, Write
 from twinledger.bulk.importing.designs.ownership import author_of, role_of
 from twinledger.bulk.importing.findings import TWIN_REFUSED
-from twinledger.bulk.importing.standard import Client
+from twinledger.bulk.importing.format_planner import Client
 from twinledger.bulk.records import RightEntry
 from twinledger.client import operations
 from twinledger.client.operations import Operation
@@ -61,7 +61,7 @@ class RightsComparison:
         self._client = client
         self._comparison = comparison
         self._members = members
-        self._seconds = timeout_seconds
+        self._timeout_seconds = timeout_seconds
         self._own = member_of(author_of(client))
         self._is_admin = False
         self._present: dict[Hashable, Hashable] = {}
@@ -91,7 +91,7 @@ class RightsComparison:
         reads, comparison = self._client.reads, self._comparison
 
         async def read(twin_id: str) -> None:
-            policy = await reads.policy(twin_id, self._seconds)
+            policy = await reads.policy(twin_id, self._timeout_seconds)
             rights: list[Rule | SignOff] = [*policy.rules, *policy.sign_offs]
             self._present |= {_key(twin_id, "", right): _terms(right) for right in rights}
 
@@ -99,7 +99,7 @@ class RightsComparison:
         if Feature.FLEET_RIGHTS.is_in(comparison.protocol) and any(
             entry.model for entry in entries
         ):
-            for rule in await reads.fleet_rules(self._own, self._seconds):
+            for rule in await reads.fleet_rules(self._own, self._timeout_seconds):
                 self._present[_key("", rule.model, rule)] = _terms(rule)
 
     def _add(self, entry: RightEntry) -> None:

@@ -10,7 +10,7 @@ from dataclasses import replace
 from itertools import chain
 
 from twinledger.bulk.importing.comparison import Comparison, Write
-from twinledger.bulk.importing.lookups import ModelLibrary, whole
+from twinledger.bulk.importing.lookups import ModelLibrary, as_complete_twin
 from twinledger.bulk.importing.routes import PRESENT
 from twinledger.bulk.importing.sample_writes import PER_BLOCK, SamplePacker, position_of
 from twinledger.client.delivery.loads import Batch
@@ -33,7 +33,7 @@ def is_from_rule(held: Property) -> bool:
     return any(map(is_rule_version, held.origin.authors))
 
 
-def completed(step: Write, twin: Twin | None, comparison: Comparison) -> Write:
+def complete_migration(step: Write, twin: Twin | None, comparison: Comparison) -> Write:
     """Returns a step for a twin as it is now, or for an empty one.
 
     What a rule has set is deleted if it is in the way. A property of another writer is not listed,
@@ -68,9 +68,9 @@ def trials(comparison: Comparison) -> Iterator[list[Write | Batch]]:
     latest = dict[tuple[str, str], tuple[int, Write]]()
     for stage, steps in comparison.stages:
         for step in steps:
-            twin = whole(comparison.existing.get(step.twins[0]))
+            twin = as_complete_twin(comparison.existing.get(step.twins[0]))
             path = paths[step.twins[0]]
-            path.append(completed(step, twin and _left_by(path, twin), comparison))
+            path.append(complete_migration(step, twin and _left_by(path, twin), comparison))
         own = [paths[step.twins[0]] for step in steps]
         room = Room.of(limits, per_block=PER_BLOCK)
         longest = max(map(len, own), default=1)

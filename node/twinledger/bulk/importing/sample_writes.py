@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 from twinledger.bulk.importing.comparison import Write
 from twinledger.bulk.importing.routes import PRESENT
 from twinledger.bulk.importing.spool import Hour
-from twinledger.bulk.importing.staging import StagedSeries, Staging, selected
+from twinledger.bulk.importing.staging import StagedSeries, Staging, samples_at
 from twinledger.bulk.records import Position
 from twinledger.client.delivery.loads import (
     Batch,
@@ -95,7 +95,7 @@ class SamplePacker(NamedTuple):
             for hour in hours:
                 stages = enumerate(route.stages(series.path, hour))
                 if indexes := [index for index, stage in stages if stage == self.stage]:
-                    yield selected(hour, indexes)
+                    yield samples_at(hour, indexes)
         elif self.stage == PRESENT:
             yield from hours
 

@@ -41,7 +41,7 @@ class Simulations:
     def __init__(self, session: Session, writer: Writer, timeout_seconds: float | None) -> None:
         self._session = session
         self._writer = writer
-        self._seconds = timeout_seconds
+        self._timeout_seconds = timeout_seconds
 
     async def run(self, comparison: Comparison, models: Sequence[Write]) -> None:
         """Tries a finished comparison. `models` are the writes that register its models."""
@@ -55,9 +55,11 @@ class Simulations:
         return rejection is not None and rejection.code is Code.ACCESS_DENIED
 
     async def _rejection(self, transaction: Sequence[operations.Operation]) -> Rejected | None:
-        async with best_effort(self._session, self._seconds):  # not every writer may simulate
+        async with best_effort(
+            self._session, self._timeout_seconds
+        ):  # not every writer may simulate
             try:
-                await self._writer.simulate_as_is(transaction, self._seconds)
+                await self._writer.simulate_as_is(transaction, self._timeout_seconds)
             except Rejected as rejection:
                 return rejection
         return None
@@ -123,7 +125,7 @@ class Simulations:
                 continue
             correction = operations.correct_samples(*series, [change], planned.reason)
             try:
-                await self._writer.simulate_as_is([correction], self._seconds)
+                await self._writer.simulate_as_is([correction], self._timeout_seconds)
             except Rejected as rejection:
                 if rejection.code not in RECOUNT_NEEDED:
                     count = planned.drop(series)

@@ -58,7 +58,7 @@ class Spool:
         ends = [
             end(times_us)
             for (blob,) in rows
-            for times_us in _loaded(blob)[:1]
+            for times_us in _unpickle(blob)[:1]
             for end in (min, max)
         ]
         return min(ends), max(ends)
@@ -75,7 +75,7 @@ class Spool:
         for _, rows in groupby(self._database.execute(query, (series,)), itemgetter(0)):
             hour = Hour([], [], [], [])
             for _, content in rows:
-                *parts, cells = _loaded(content)
+                *parts, cells = _unpickle(content)
                 if as_written and cells and len(texts := cells.split("\0")) == len(parts[1]):
                     pairs = zip(parts[1], map(str.strip, texts), strict=True)
                     parts[1] = [
@@ -99,7 +99,7 @@ class Spool:
         """Yields those of a series, in the order in which they were added."""
         query = "SELECT content FROM outgoing WHERE series = ? ORDER BY rowid"
         for (content,) in self._database.execute(query, (series,)):
-            yield Hour(*_loaded(content))
+            yield Hour(*_unpickle(content))
 
     def outgoing_by_day(self, series: Container[int]) -> Iterator[tuple[int, Hour]]:
         """Yields those of several series, each with its number, one day after another."""
@@ -108,7 +108,7 @@ class Spool:
         query = "SELECT series, content FROM outgoing ORDER BY day, rowid"
         for number, content in self._database.execute(query):
             if number in series:
-                yield number, Hour(*_loaded(content))
+                yield number, Hour(*_unpickle(content))
 
     def add_refusal(self, refusal: Refusal, *, is_of_file: bool) -> None:
         """Adds a refusal. One that `is_of_file` does not depend on the ledger."""
@@ -119,7 +119,7 @@ class Spool:
     def refusals(self) -> Iterator[Refusal]:
         """Yields all refusals."""
         for (content,) in self._database.execute("SELECT content FROM refusals ORDER BY rowid"):
-            file, line, *rest = _loaded(content)
+            file, line, *rest = _unpickle(content)
             yield Refusal(Position(file, line), *rest)
 
     def forget_comparison(self) -> None:
@@ -128,7 +128,7 @@ class Spool:
         self._database.execute("DELETE FROM refusals WHERE NOT is_of_file")
 
 
-def _loaded(content: bytes) -> Any:
+def _unpickle(content: bytes) -> Any:
     return pickle.loads(content)  # noqa: S301 - this process wrote it, into a file without a name
 
 

@@ -25,6 +25,7 @@ from twinledger.bulk.records import (
     Design,
     EarlierModels,
     Fate,
+    FormatEntry,
     Gaps,
     Item,
     Loss,
@@ -39,7 +40,6 @@ from twinledger.bulk.records import (
     RightEntry,
     SampleRun,
     ShortName,
-    StandardEntry,
     Tally,
     TwinEntry,
     advising,
@@ -73,7 +73,7 @@ _ENTRIES: Final = (
     TwinEntry,
     RelationshipEntry,
     RefusedTwin,
-    StandardEntry,
+    FormatEntry,
     RightEntry,
     PrivateEntry,
 )
@@ -123,7 +123,7 @@ class Staging:
         digests: Their paths that hold digests, each with the word for a change of it.
         is_personal: Whether a file is about people.
         copies: Where their files are kept, if they are to be attached.
-        standard_entries: The entries that a `Standard` turns into records.
+        format_entries: The entries that a `FormatPlanner` turns into records.
         twins: The entries of each twin. A twin may stand in several rows or files.
         refused_twins: The twins that have a refused entry.
         stand_ins: The name and model of the twins whose rows a reader has refused.
@@ -163,7 +163,7 @@ class Staging:
         self.is_personal = False
         self.versions: dict[str, Version] = {}
         self.copies: TemporaryFolder | None = None
-        self.standard_entries: list[StandardEntry] = []
+        self.format_entries: list[FormatEntry] = []
         self.twins: dict[str, list[TwinEntry]] = {}
         self.refused_twins: set[str] = set()
         self.relationships: dict[tuple[str, str, str], Position] = {}
@@ -194,7 +194,7 @@ class Staging:
     @property
     def item_count(self) -> int:
         """How much has been read so far."""
-        entries = len(self.twins) + len(self.relationships) + len(self.standard_entries)
+        entries = len(self.twins) + len(self.relationships) + len(self.format_entries)
         return self.sample_count + entries + len(self.documents)
 
     def remarks_only(self, now_us: int) -> "Staging":
@@ -238,7 +238,7 @@ class Staging:
                 self._add_document(name, content)
             case Design():
                 self._add_design(record)
-            case StandardEntry() | RightEntry() | PrivateEntry():
+            case FormatEntry() | RightEntry() | PrivateEntry():
                 self._keep(record)
             case RefusedTwin(entry):
                 with suppress(LedgerError):  # its row is refused already
@@ -248,11 +248,11 @@ class Staging:
         self._entry_count += type(record) in _ENTRIES
         self._check_size()
 
-    def _keep(self, record: StandardEntry | RightEntry | PrivateEntry) -> None:
+    def _keep(self, record: FormatEntry | RightEntry | PrivateEntry) -> None:
         """Keeps a record that only the ledger can be compared with."""
         match record:
-            case StandardEntry():
-                self.standard_entries.append(record)
+            case FormatEntry():
+                self.format_entries.append(record)
             case RightEntry():
                 self.rights.append(record)
             case PrivateEntry():
@@ -456,10 +456,10 @@ def in_order_of_time(hour: Hour) -> Hour:
     times_us = hour.times_us
     if all(map(le, times_us, times_us[1:], strict=False)):
         return hour
-    return selected(hour, sorted(range(len(times_us)), key=times_us.__getitem__))
+    return samples_at(hour, sorted(range(len(times_us)), key=times_us.__getitem__))
 
 
-def selected(hour: Hour, indexes: list[int]) -> Hour:
+def samples_at(hour: Hour, indexes: list[int]) -> Hour:
     """Returns the samples at `indexes`."""
     return Hour._make([column[index] for index in indexes] for column in hour)
 

@@ -96,7 +96,7 @@ def compare_with_series(
         known,
         former,
         FileKind.SERIES,
-        identity=partial(sample_identity, 0),
+        comparison_key=partial(sample_identity, 0),
         corrects=corrects,
         may_undo=may_undo,
     )

@@ -218,9 +218,9 @@ class _Model:
             yield from dropped(Item.TWINS, Fate.REFUSED, self._position)
 
     def _twin(self, global_id: str, instance: Any) -> tuple[TwinEntry, list[Record]]:
-        inherited = [self._defined(type_id) for type_id in self._types.get(instance.id(), ())]
+        inherited = [self._own_values(type_id) for type_id in self._types.get(instance.id(), ())]
         values = distinct([item for properties in inherited for item in properties.items()])
-        if ("materials",) in (own := self._defined(instance)):
+        if ("materials",) in (own := self._own_values(instance)):
             values.pop(("layers",), None)
         values |= own | self._sets.attributes(instance)
         leaves = [(keys + end, value) for keys, below in values.items() for end, value in below]
@@ -263,7 +263,7 @@ class _Model:
         sizes = {("units", *keys): size for keys, size in conversions(self._model).items()}
         return {("placement",): self._shapes.digest(*origins), **sizes}
 
-    def _defined(self, instance: Any) -> Values:
+    def _own_values(self, instance: Any) -> Values:
         """Returns the values that an object or a type has by itself."""
         if (values := self._type_values.get(number := instance.id())) is None:
             definitions = self._definitions.get(number, ())

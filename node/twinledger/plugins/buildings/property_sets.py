@@ -71,9 +71,10 @@ class PropertySets:
         if kind in ("IfcPropertySet", "IfcElementQuantity"):
             members = definition.get_argument(4 if kind == "IfcPropertySet" else 5) or ()
             return self._properties(("sets", segment_of(name)), members, 0)
-        top = segment_of(name or kind)  # its properties are attributes, as of a door's lining
+        set_name = segment_of(name or kind)  # its properties are attributes, as of a door's lining
         return [
-            (("sets", top, *key), leaves) for key, leaves in self.attributes(definition).items()
+            (("sets", set_name, *key), leaves)
+            for key, leaves in self.attributes(definition).items()
         ]
 
     def _properties(

@@ -4,14 +4,14 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
 from twinledger.bulk.formats import Format
-from twinledger.bulk.records import Record, StandardEntry
+from twinledger.bulk.records import FormatEntry, Record
 from twinledger.bulk.source_file import SourceFile
 from twinledger.client.content.guards import ContentChange
 
 if TYPE_CHECKING:
     from twinledger.bulk.exporting.documents import DocumentExport
+    from twinledger.bulk.importing.format_planner import FormatPlanner
     from twinledger.bulk.importing.plan import Choices
-    from twinledger.bulk.importing.standard import Standard
 
 
 class Epcis(Format):
@@ -36,8 +36,8 @@ class Epcis(Format):
         return file.described("EPCIS events", read_epcis(file.values()))
 
     def plan(
-        self, entries: Sequence[StandardEntry], choices: "Choices", timeout_seconds: float | None
-    ) -> "Standard":
+        self, entries: Sequence[FormatEntry], choices: "Choices", timeout_seconds: float | None
+    ) -> "FormatPlanner":
         """Returns the planner that compares the events with those that the ledger has."""
         from twinledger.plugins.epcis.importing.steps import EpcisImport
 

@@ -5,15 +5,15 @@ from typing import TYPE_CHECKING, Final
 
 from twinledger.bulk.formats import Format
 from twinledger.bulk.json_files import JsonReading
-from twinledger.bulk.records import Note, Record, StandardEntry
+from twinledger.bulk.records import FormatEntry, Note, Record
 from twinledger.bulk.source_file import SourceFile
 from twinledger.client.content.guards import ContentChange, Sharing
 from twinledger.core.twins.operations.share_exposure import FHIR_TWIN_ID
 
 if TYPE_CHECKING:
     from twinledger.bulk.exporting.documents import DocumentExport
+    from twinledger.bulk.importing.format_planner import FormatPlanner
     from twinledger.bulk.importing.plan import Choices
-    from twinledger.bulk.importing.standard import Standard
 
 _KEYS_OF_TWINS: Final = ("$dtId", "$targetId", "thingId", "@id")
 """They mark an object of another product, which may have a property `resourceType`."""
@@ -43,8 +43,8 @@ class Fhir(Format):
         yield from read_fhir(file.values(JsonReading(WrittenNumber, is_private=True)))
 
     def plan(
-        self, entries: Sequence[StandardEntry], choices: "Choices", timeout_seconds: float | None
-    ) -> "Standard":
+        self, entries: Sequence[FormatEntry], choices: "Choices", timeout_seconds: float | None
+    ) -> "FormatPlanner":
         """Returns the planner that compares the resources with those that the ledger has."""
         from twinledger.plugins.fhir.importing.steps import FhirImport
 

@@ -130,7 +130,7 @@ class Batch:
         self.counts["recorded"] += 1
         self._entries += [_Entry(stretch, offset, first_id, items, message, earlier)] * len(items)
         stretch.masks[offset] = mask
-        doubtful = _remapped(earlier, items) if earlier else ()
+        doubtful = _remapped_targets(earlier, items) if earlier else ()
         for index, (route, row, number) in enumerate(items):
             if mask > 0 and mask >> index & 1:
                 continue
@@ -266,7 +266,7 @@ def _private_and_public(routes: list[Route], earlier: Note | None) -> tuple[set[
     return private_names, public_paths
 
 
-def _remapped(note: Note, items: list[Item]) -> set[str]:
+def _remapped_targets(note: Note, items: list[Item]) -> set[str]:
     """Returns the targets that got a value from a part of the message which is read no longer."""
     if any(
         reason.code == _UNCERTAIN.code for reason in note.reasons

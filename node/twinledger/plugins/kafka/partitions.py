@@ -84,11 +84,11 @@ async def survey(
     for partition, log in result.logs.items():
         first = Position(cluster_id, topics[partition.topic].id, ((log.start, 0),))
         if position := positions.of.get(partition):
-            start = _continued(position, first, log)
+            start = _continuation(position, first, log)
         elif (remark := remarks.get(partition, "")).startswith(group_remark(ledger, "")):
             start = f"its group has recorded it before, with positions in {remark.split()[-1]}"
         elif Partition(partition.topic, 0) in positions.of:  # it was added later
-            start = _continued(replace(first, steps=((0, 0),)), first, log)
+            start = _continuation(replace(first, steps=((0, 0),)), first, log)
         else:
             start = first
         if isinstance(start, str):
@@ -192,7 +192,7 @@ async def _require_no_former_letters(cluster: Cluster, positions: Positions) -> 
     return [*former]
 
 
-def _continued(position: Position, first: Position, log: range) -> Position | str:
+def _continuation(position: Position, first: Position, log: range) -> Position | str:
     """Returns where a log goes on, or why that is not known."""
     if position.cluster != first.cluster:
         return f"its position is of the cluster {position.cluster}, and this is {first.cluster}"

@@ -14,7 +14,7 @@ FORMER = FormerSamples(
 
 def verdicts(file, ledger, kind=FileKind.SERIES, *, corrects=False, may_undo=False):
     given = [0] * len(file), file, [(0, each) for each in ledger], FORMER, kind
-    lacking, clashes = classify(*given, identity=float, corrects=corrects, may_undo=may_undo)
+    lacking, clashes = classify(*given, comparison_key=float, corrects=corrects, may_undo=may_undo)
     return " ".join(clashes[it][0].name.lower() if it in clashes else "new" for it in lacking)
 
 

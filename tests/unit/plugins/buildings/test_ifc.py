@@ -24,7 +24,7 @@ def test_an_object_is_a_twin_named_by_its_global_id(tmp_path, schema):
     step.wall("north")
     design, *records = read_model(tmp_path, step.text()).records
     (twin,) = [each for each in records if isinstance(each, TwinEntry)]
-    assert (type(design), design.top, design.file) == (Design, "ifc", twin.position.file)
+    assert (type(design), design.path_root, design.file) == (Design, "ifc", twin.position.file)
     assert (twin.id, twin.model) == (guid("north"), "IfcWall")
     assert twin.reported == {"name": "north", "ifc/class": "IfcWall"}
 

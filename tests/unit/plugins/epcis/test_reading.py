@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.bulk.epcis import declared, document, event, measuring, packing, time
 from twinledger.bulk.recognition import read_recognized
-from twinledger.bulk.records import Loss, Refusal, StandardEntry
+from twinledger.bulk.records import FormatEntry, Loss, Refusal
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.plugins.epcis.documents.event_log import events_in, samples_of
 from twinledger.plugins.epcis.documents.events import read_event
@@ -114,7 +114,7 @@ def test_an_event_keeps_only_the_terms_of_its_context_that_it_uses(tmp_path):
     context = ["http://127.0.0.1:9/own.jsonld", {"a": "urn:a:", "b": "urn:b:"}]
     body = event(6, epcList=[BOX], **{"a:x": 1})
     path = document(tmp_path, body, epcisHeader={}, **{"@context": context})
-    (entry,) = records(path, StandardEntry)
+    (entry,) = records(path, FormatEntry)
     assert entry.content.event.body == {"@context": [context[0], {"a": "urn:a:"}], **body}
     assert [each.number for each in records(path, Loss)] == [1]
 
@@ -136,7 +136,7 @@ def test_a_bad_event_is_refused_by_its_cause_and_the_others_are_read(tmp_path, f
     path = document(tmp_path, event(5, epcList=[BOX]), event(6, epcList=[BOX]) | fields)
     (refusal,) = records(path, Refusal)
     assert (refusal.cause, refusal.detail[:7]) == (cause, "event 2")
-    assert len(records(path, StandardEntry)) == 1
+    assert len(records(path, FormatEntry)) == 1
 
 
 def paths_in(value, path=()):
@@ -158,7 +158,7 @@ def test_a_wrong_type_anywhere_is_refused_or_harmless(tmp_path):
                 inner = inner[key]
             inner[last] = wrong
     path = document(tmp_path, *mutants)
-    entries = records(path, StandardEntry)
+    entries = records(path, FormatEntry)
     assert len(entries) + len(records(path, Refusal)) == len(mutants)
     assert all([*facts_of(each.content.event, with_properties=True)] for each in entries)
 

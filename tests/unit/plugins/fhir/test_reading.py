@@ -16,7 +16,7 @@ from tests.support.bulk.fhir import (
     patient,
     quantity,
 )
-from twinledger.bulk.records import Fate, Loss, Note, Position, Refusal, StandardEntry, Tally
+from twinledger.bulk.records import Fate, FormatEntry, Loss, Note, Position, Refusal, Tally
 from twinledger.plugins.fhir.documents.json_text import json_text, parsed
 from twinledger.plugins.fhir.documents.reading import read_fhir
 from twinledger.plugins.fhir.documents.resources import Resource, Subject
@@ -50,7 +50,7 @@ def test_other_resources_and_deletions_are_counted_by_type_also_in_inner_bundles
         "entries without a resource, such as deletions",
     ]
     fates = Counter(each.fate for each in of_kind(Tally, records))
-    assert (fates, len(of_kind(StandardEntry, records))) == ({Fate.READ: 5, Fate.LEFT_OUT: 3}, 2)
+    assert (fates, len(of_kind(FormatEntry, records))) == ({Fate.READ: 5, Fate.LEFT_OUT: 3}, 2)
     assert of_kind(Note, records) == [Note("f: it links to a next page, which is not fetched")]
 
 
@@ -169,7 +169,7 @@ def test_a_faulty_resource_is_refused_by_its_cause_and_the_next_one_is_read(reso
     (refusal,) = of_kind(Refusal, records)
     assert cause in refusal.cause
     assert str(refusal.position) == "f, line 1, entry 1"
-    assert len(of_kind(StandardEntry, records)) == 1
+    assert len(of_kind(FormatEntry, records)) == 1
 
 
 def paths_in(value, path=()):
@@ -191,7 +191,7 @@ def test_a_wrong_type_anywhere_raises_nothing_and_no_refusal_quotes_a_value():
         observation(effectiveDateTime=None, effectivePeriod={"start": EIGHT}, issued=NINE),
         {"resourceType": "Device", "deviceName": [{"name": "x"}], "patient": {"reference": "a"}},
     )
-    originals = [each.content.resource for each in of_kind(StandardEntry, read(whole))]
+    originals = [each.content.resource for each in of_kind(FormatEntry, read(whole))]
     for *above, last in filter(None, paths_in(whole)):
         for wrong in (None, 7, "secret value", ["secret value"], {"secret value": []}, [{}]):
             parent = damaged = copy.deepcopy(whole)
@@ -200,5 +200,5 @@ def test_a_wrong_type_anywhere_raises_nothing_and_no_refusal_quotes_a_value():
             parent[last] = wrong
             records = read(damaged)
             assert "secret" not in repr(of_kind(Refusal | Loss, records))
-            for resource in (each.content.resource for each in of_kind(StandardEntry, records)):
+            for resource in (each.content.resource for each in of_kind(FormatEntry, records)):
                 assert all(relation(resource, [it]) for it in originals if it.kind == resource.kind)

@@ -9,8 +9,8 @@ from twinledger.bulk.importing.comparison import Comparison
 from twinledger.bulk.importing.delivery import Delivery
 from twinledger.bulk.importing.designs.ownership import author_of, role_of
 from twinledger.bulk.importing.designs.revision import Revision
+from twinledger.bulk.importing.format_planner import Client
 from twinledger.bulk.importing.plan import Choices
-from twinledger.bulk.importing.standard import Client
 from twinledger.client import operations
 from twinledger.client.content.contents import Contents
 from twinledger.client.content.opening import Opener
@@ -31,7 +31,7 @@ class Attachment(NamedTuple):
     path: Path
 
     async def send(
-        self, client: Client, choices: Choices, delivery: Delivery, seconds: float | None
+        self, client: Client, choices: Choices, delivery: Delivery, timeout_seconds: float | None
     ) -> None:
         """Attaches it."""
         contents = Contents(*client, Opener(client.session))
@@ -41,7 +41,7 @@ class Attachment(NamedTuple):
             name=self.name,
             readers=choices.attach_for,
             copies=choices.copies,
-            timeout_seconds=seconds,
+            timeout_seconds=timeout_seconds,
         )
         delivery.note_recorded("files", 1, [receipt])
 
@@ -51,7 +51,7 @@ async def plan_attachment(
     comparison: Comparison,
     revision: Revision,
     asked: tuple[str, ...],
-    seconds: float | None,
+    timeout_seconds: float | None,
 ) -> Attachment | None:
     """Plans the attachment for the readers in `asked`. With none, warns if one becomes outdated.
 
@@ -73,14 +73,14 @@ async def plan_attachment(
     path = revision.file.design.path
     readers = await Stager(client.writer, opener).readers(asked)
     if stored and stored[0].readers == readers:
-        (opened,) = await opener.records(stored, seconds, is_past=False)
+        (opened,) = await opener.records(stored, timeout_seconds, is_past=False)
         chunks = await asyncio.to_thread(_chunk_hashes, path)
         if not opened.error and Header.decode(opened.header).chunks == chunks:
             comparison.present["files"] += 1
             return None
     comparison.new["files"] += 1
     comparison.notes.append(f"{revision.position}: attached as {name}, for {', '.join(readers)}")
-    await _plan_grants(client, comparison, revision, readers, seconds)
+    await _plan_grants(client, comparison, revision, readers, timeout_seconds)
     return Attachment(design.id, name, path)
 
 
@@ -89,14 +89,14 @@ async def _plan_grants(
     comparison: Comparison,
     revision: Revision,
     readers: tuple[str, ...],
-    seconds: float | None,
+    timeout_seconds: float | None,
 ) -> None:
     """Lets the readers see the design's twin, if the importer is an admin of its owner."""
     design = revision.design
     member = member_of(author_of(client))
     if (design.twin and design.twin.owner != member) or await role_of(client) is not Role.ADMIN:
         return
-    rules = (await client.reads.policy(design.id, seconds)).rules if design.twin else ()
+    rules = (await client.reads.policy(design.id, timeout_seconds)).rules if design.twin else ()
     file_path = f"{FILE}/{revision.file.design.attachment_name}"
     for reader in readers:
         its = [

@@ -88,7 +88,7 @@ async def choose_design(
     """
     new = DesignIndex.new(asked or _stem(file.design.base_name, file.design), file.elements)
     owners = Counter(
-        marks_of(existing.get(element), file.design.top).design_id
+        marks_of(existing.get(element), file.design.path_root).design_id
         for element in sorted(file.elements)
     )
     ids = [new.id, asked, *(owner for owner, _ in owners.most_common(_CANDIDATES_MAX))]
@@ -109,7 +109,7 @@ async def choose_design(
         detail = f"a revision needs the right to read all of {design.id}"
         raise LedgerError(Code.ACCESS_DENIED, detail)
     marks = {
-        placeholder: marks_of(existing.get(placeholder), file.design.top).design_id
+        placeholder: marks_of(existing.get(placeholder), file.design.path_root).design_id
         for placeholder in file.placeholders
     }
     refuse_placeholders(

@@ -4,11 +4,11 @@ from collections import Counter
 from collections.abc import Hashable, Iterator
 from typing import Final
 
-from twinledger.bulk.importing.comparison import Comparison, identity
+from twinledger.bulk.importing.comparison import Comparison, comparison_key
 from twinledger.bulk.importing.designs.choosing import DesignFile
 from twinledger.bulk.importing.designs.index import DesignIndex, design_path, removed_path
 from twinledger.bulk.importing.designs.revision import Revision
-from twinledger.bulk.importing.lookups import whole
+from twinledger.bulk.importing.lookups import as_complete_twin
 from twinledger.bulk.importing.plan import OnConflict
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.escapes import path_name
@@ -65,15 +65,15 @@ def _why_incomplete(comparison: Comparison, file: DesignFile) -> str:
 
 def _lost_values(comparison: Comparison, file: DesignFile, twin_id: str) -> int:
     """Counts the stored values that an element no longer has, also those that leave a list."""
-    twin = whole(comparison.existing.get(twin_id))
-    top = file.design.top
+    twin = as_complete_twin(comparison.existing.get(twin_id))
+    path_root = file.design.path_root
     entries = comparison.staging.twins[twin_id]
-    marks = (design_path(top), removed_path(top))
+    marks = (design_path(path_root), removed_path(path_root))
     stated = {path: value for entry in entries for path, value in entry.reported.items()}
     lost = Counter[Hashable]()
     for path, value in (twin.reported if twin else {}).items():
         is_replaced = {type(value), type(stated.get(path, []))}.isdisjoint((list, dict))
-        if path.partition("/")[0] in (top, "name") and path not in marks and not is_replaced:
+        if path.partition("/")[0] in (path_root, "name") and path not in marks and not is_replaced:
             lost.update(_plain_values(path_name(path), value))
     for path, value in stated.items():
         lost.subtract(_plain_values(path_name(path), value))
@@ -89,4 +89,4 @@ def _plain_values(path: str, value: object) -> Iterator[Hashable]:
         for member in value:
             yield from _plain_values(path, member)
     else:
-        yield path, identity(value)
+        yield path, comparison_key(value)

@@ -32,14 +32,14 @@ def digest(texts: Iterable[str], length: int) -> str:
     return sha256(" ".join(texts).encode()).hexdigest()[:length]
 
 
-def design_path(top: str) -> str:
+def design_path(path_root: str) -> str:
     """Returns the path at which an element names its design."""
-    return f"{top}/design"
+    return f"{path_root}/design"
 
 
-def removed_path(top: str) -> str:
+def removed_path(path_root: str) -> str:
     """Returns the path that marks an element as removed."""
-    return f"{top}/removed"
+    return f"{path_root}/removed"
 
 
 class Marks(NamedTuple):
@@ -54,11 +54,13 @@ class Marks(NamedTuple):
     is_removed: bool
 
 
-def marks_of(twin: TwinSummary | None, top: str) -> Marks:
+def marks_of(twin: TwinSummary | None, path_root: str) -> Marks:
     """Returns the design of an element, if it has one, and whether that has removed it."""
     values = twin.reported if isinstance(twin, Twin) else {}
-    design = values.get(design_path(top))
-    return Marks(design if isinstance(design, str) else "", values.get(removed_path(top)) is True)
+    design = values.get(design_path(path_root))
+    return Marks(
+        design if isinstance(design, str) else "", values.get(removed_path(path_root)) is True
+    )
 
 
 @dataclass(frozen=True, slots=True)

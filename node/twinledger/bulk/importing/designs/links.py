@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from twinledger.bulk.importing.designs.choosing import Link
 from twinledger.bulk.importing.designs.index import DesignIndex, digest
-from twinledger.bulk.importing.lookups import whole
+from twinledger.bulk.importing.lookups import as_complete_twin
 from twinledger.client.records.twins import TwinSummary
 
 GROUP_LABEL: Final = "Group"
@@ -93,7 +93,7 @@ def _is_group(twin_id: str) -> bool:
 
 def stored_links(existing: Mapping[str, TwinSummary], sources: Collection[str]) -> Iterator[Link]:
     """Yields the ledger's relationships that start at the twins in `sources`."""
-    for twin in filter(None, (whole(existing.get(source)) for source in sources)):
+    for twin in filter(None, (as_complete_twin(existing.get(source)) for source in sources)):
         yield from (
             (twin.id, relationship.name, relationship.target_id)
             for relationship in twin.relationships

@@ -11,7 +11,7 @@ from twinledger.bulk.importing.designs.choosing import DesignFile, Link, Lookup
 from twinledger.bulk.importing.designs.index import DesignIndex, design_ids, marks_of
 from twinledger.bulk.importing.designs.links import Links, is_stated_by, stored_links
 from twinledger.bulk.importing.designs.revision import Revision
-from twinledger.bulk.importing.standard import Client
+from twinledger.bulk.importing.format_planner import Client
 from twinledger.client.reading.identities import identity_record
 from twinledger.client.records.twins import TwinSummary
 from twinledger.core.ledger.names import IdentityName, member_of
@@ -46,11 +46,11 @@ class Ownership:
 
     async def revision(self, design: DesignIndex, file: DesignFile) -> Revision:
         """Compares a file with its design. A new element goes to the first file that has it."""
-        existing, top = self.existing, file.design.top
+        existing, path_root = self.existing, file.design.path_root
         own = {
             element
             for element in file.elements - self._taken
-            if self._may_take(design, element, top)
+            if self._may_take(design, element, path_root)
         }
         self._taken.update(own)
         in_files = (design_file.elements for _, design_file in self.files.values())
@@ -60,7 +60,7 @@ class Ownership:
         dropped = {
             twin_id
             for twin_id in in_no_file
-            if marks_of(existing.get(twin_id), top).design_id == design.id
+            if marks_of(existing.get(twin_id), path_root).design_id == design.id
             and not existing[twin_id].retired
         }
         kept = await self._holders(dropped)
@@ -73,7 +73,7 @@ class Ownership:
         to_remove = {
             twin_id
             for twin_id in dropped - kept.keys()
-            if not marks_of(existing[twin_id], top).is_removed
+            if not marks_of(existing[twin_id], path_root).is_removed
         }
         # Only an admin reads every design, and so knows that no other one has these elements.
         maybe_shared = set[str]()
@@ -91,9 +91,9 @@ class Ownership:
         removed = sorted(to_remove - maybe_shared)
         return Revision(file, design, own, shared, removed, kept, heirs, maybe_shared, links)
 
-    def _may_take(self, design: DesignIndex, twin_id: str, top: str) -> bool:
+    def _may_take(self, design: DesignIndex, twin_id: str, path_root: str) -> bool:
         """Returns whether an element is a design's, or nobody's once this import is done."""
-        owner, is_removed = marks_of(self.existing.get(twin_id), top)
+        owner, is_removed = marks_of(self.existing.get(twin_id), path_root)
         is_given_up = owner in self.files and twin_id not in self.files[owner][1].elements
         is_free = is_removed and self.existing[twin_id].owner == member_of(author_of(self.client))
         return is_free or is_given_up or owner in ("", design.id)
@@ -117,7 +117,7 @@ class Ownership:
             if link in file.links:
                 yield link
             elif target not in self.refused or target in file.elements:
-                owner = marks_of(self.existing[source], file.design.top).design_id
+                owner = marks_of(self.existing[source], file.design.path_root).design_id
                 former = self.files[owner][0] if owner in self.files else design
                 if is_stated_by(design, link) or is_stated_by(former, link):
                     yield link

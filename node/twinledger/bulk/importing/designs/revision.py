@@ -83,17 +83,17 @@ class Revision:
 
     def plan_absent(self, comparison: Comparison) -> None:
         """Plans what becomes of the relationships and the elements that the file lacks."""
-        top = self.file.design.top
+        path_root = self.file.design.path_root
         for source, name, target in self.links.removed:
             operation = operations.unrelate(source, name, target)
             self.plan(comparison, operation, source, "removed_relationships")
         for twin_id in self.removed:
-            operation = operations.update_twin(twin_id, set={removed_path(top): True})
+            operation = operations.update_twin(twin_id, set={removed_path(path_root): True})
             self.plan(comparison, operation, twin_id, "removed_twins")
         for twin_id in sorted(self.kept):
-            mark = {design_path(top): self.heirs[twin_id].id} if twin_id in self.heirs else {}
-            is_removed = marks_of(comparison.existing[twin_id], top).is_removed
-            removal = [removed_path(top)] if is_removed else []
+            mark = {design_path(path_root): self.heirs[twin_id].id} if twin_id in self.heirs else {}
+            is_removed = marks_of(comparison.existing[twin_id], path_root).is_removed
+            removal = [removed_path(path_root)] if is_removed else []
             if mark or removal:
                 operation = operations.update_twin(twin_id, set=mark, delete=removal)
                 self.plan(comparison, operation, twin_id, "properties")

@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from twinledger.bulk.importing.comparison import Comparison, identity
+from twinledger.bulk.importing.comparison import Comparison, comparison_key
 from twinledger.bulk.importing.designs.choosing import (
     DesignFile,
     choose_design,
@@ -20,11 +20,11 @@ from twinledger.bulk.importing.designs.links import GROUP_LABEL
 from twinledger.bulk.importing.designs.ownership import Ownership
 from twinledger.bulk.importing.designs.revision import Revision
 from twinledger.bulk.importing.designs.summary import name_of, summary_of, warnings_of
+from twinledger.bulk.importing.format_planner import Client
 from twinledger.bulk.importing.graph.relationships import HUBS_MAX, RelationshipComparison
 from twinledger.bulk.importing.graph.twins import bare_entry
-from twinledger.bulk.importing.lookups import existing_twins, incoming_count, whole
+from twinledger.bulk.importing.lookups import as_complete_twin, existing_twins, incoming_count
 from twinledger.bulk.importing.staging import Staging
-from twinledger.bulk.importing.standard import Client
 from twinledger.bulk.records import Fate, Item, TwinEntry
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.records.twins import TwinSummary
@@ -45,12 +45,14 @@ class Revisions:
         existing: dict[str, TwinSummary],
         timeout_seconds: float | None,
     ) -> None:
-        self._client, self._seconds = client, timeout_seconds
+        self._client, self._timeout_seconds = client, timeout_seconds
         self._staging, self._existing = staging, existing
         self.revisions: list[Revision] = []
 
     async def _look_up(self, twin_ids: Collection[str]) -> None:
-        unread = {twin_id for twin_id in twin_ids if not whole(self._existing.get(twin_id))}
+        unread = {
+            twin_id for twin_id in twin_ids if not as_complete_twin(self._existing.get(twin_id))
+        }
         self._existing |= await existing_twins(self._client.reads, unread, unread, lambda _: None)
 
     async def read(self, asked: str, limit: int) -> None:
@@ -88,24 +90,29 @@ class Revisions:
         for revision in self.revisions:
             for (_, target), links in revision.links.added.items():
                 gains[target] += len(links) if target in self._existing else 0
-        async with best_effort(self._client.session, self._seconds):
+        async with best_effort(self._client.session, self._timeout_seconds):
             for target, _ in (+gains).most_common(HUBS_MAX):  # other designs may have added some
-                incoming[target] = await incoming_count(self._client.session, target, self._seconds)
+                incoming[target] = await incoming_count(
+                    self._client.session, target, self._timeout_seconds
+                )
         return incoming
 
     def fit_entries(self, comparison: Comparison, entries: dict[str, list[TwinEntry]]) -> None:
         """Marks each design's elements, empties those of other designs, and adds the groups."""
         for revision in self.revisions:
             file = revision.file.design.file
-            top = revision.file.design.top
+            path_root = revision.file.design.path_root
             for twin_id in revision.file.elements:
                 fit = partial(self._fitted, comparison, revision, twin_id)
                 entries[twin_id] = [
                     fit(entry) if entry.position.file == file else entry
                     for entry in entries[twin_id]
                 ]
-                if twin_id in revision.own and marks_of(self._existing.get(twin_id), top).design_id:
-                    comparison.revised[twin_id] = top
+                if (
+                    twin_id in revision.own
+                    and marks_of(self._existing.get(twin_id), path_root).design_id
+                ):
+                    comparison.revised[twin_id] = path_root
             for group_id, (_, target) in revision.links.groups.items():
                 name = f"some of {name_of(comparison, target) or twin_name(target)}"
                 values = {} if group_id in self._existing else {"name": name}
@@ -124,12 +131,13 @@ class Revisions:
         self, comparison: Comparison, revision: Revision, twin_id: str, entry: TwinEntry
     ) -> TwinEntry:
         if twin_id in revision.own:
-            mark = {design_path(revision.file.design.top): revision.design.id}
+            mark = {design_path(revision.file.design.path_root): revision.design.id}
             return replace(entry, reported={**entry.reported, **mark})
-        twin = whole(self._existing.get(twin_id))
+        twin = as_complete_twin(self._existing.get(twin_id))
         known = twin.reported if twin else self._staging.twins[twin_id][0].reported
         differing = (
-            identity(known.get(key)) != identity(value) for key, value in entry.reported.items()
+            comparison_key(known.get(key)) != comparison_key(value)
+            for key, value in entry.reported.items()
         )
         if count := sum(differing):
             comparison.losses[_SHARED_VALUES] += count

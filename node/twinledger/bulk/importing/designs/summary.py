@@ -9,7 +9,7 @@ from twinledger.bulk.importing.design_revisions import DesignRevision, ElementCh
 from twinledger.bulk.importing.designs.choosing import Link
 from twinledger.bulk.importing.designs.index import marks_of
 from twinledger.bulk.importing.designs.revision import Revision
-from twinledger.bulk.importing.lookups import whole
+from twinledger.bulk.importing.lookups import as_complete_twin
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.escapes import relationship_name, twin_name
 from twinledger.core.proofs.wording.phrases import plural
@@ -23,7 +23,7 @@ def summary_of(comparison: Comparison, revision: Revision) -> DesignRevision:
     def element(twin_id: str, *words: str) -> ElementChange:
         return ElementChange(twin_id, name_of(comparison, twin_id), words)
 
-    top, links = revision.file.design.top, revision.links
+    path_root, links = revision.file.design.path_root, revision.links
     changes = defaultdict[str, list[str]](list)
     for link in (link for added in links.added.values() for link in added):
         source, _, _ = link
@@ -36,7 +36,7 @@ def summary_of(comparison: Comparison, revision: Revision) -> DesignRevision:
     changed = []
     unchanged = 0
     for twin_id in sorted(revision.own - comparison.refused_twins):
-        owner, is_removed = marks_of(comparison.existing.get(twin_id), top)
+        owner, is_removed = marks_of(comparison.existing.get(twin_id), path_root)
         if is_removed or not owner:
             added.append(element(twin_id))
         elif words := (*comparison.differences.get(twin_id, ()), *changes[twin_id]):
@@ -73,7 +73,9 @@ def warnings_of(
         text += " Have an admin import this file too."
         yield Finding("DESIGNS_UNSEEN", text, twin=revision.design.id)
     for twin_id in sorted(revision.shared.difference(taken)):
-        owner, is_removed = marks_of(comparison.existing.get(twin_id), revision.file.design.top)
+        owner, is_removed = marks_of(
+            comparison.existing.get(twin_id), revision.file.design.path_root
+        )
         if is_removed:
             text = f"{ElementChange(twin_id, name_of(comparison, twin_id))} is marked as removed by"
             text += f" {owner}. An admin of its owner restores it by importing that again."
@@ -86,7 +88,7 @@ def name_of(comparison: Comparison, twin_id: str) -> str:
     values: Mapping[str, object] = {}
     if entries := comparison.staging.twins.get(twin_id):
         values = entries[0].reported
-    elif twin := whole(comparison.existing.get(twin_id)):
+    elif twin := as_complete_twin(comparison.existing.get(twin_id)):
         values = twin.reported
     return str(values.get("name", ""))
 

@@ -69,11 +69,11 @@ class PlainCosts:
 
     def __init__(self, limits: Limits) -> None:
         self._limits = limits
-        self._of_label = lru_cache(_CACHED_MAX)(lambda value: self._measured(value, {}))
-        self._of_path = lru_cache(_CACHED_MAX)(lambda value: self._added(value, 0))
+        self._of_label = lru_cache(_CACHED_MAX)(lambda value: self._creation_cost(value, {}))
+        self._of_path = lru_cache(_CACHED_MAX)(lambda value: self._added_cost(value, 0))
         self._of_paths = lru_cache(_CACHED_MAX // 16)(self._of_all)
         has_lists = limits.max_value_depth > 0
-        self._item_work = has_lists and self._added("a", [0]).work - self._of_path("a").work
+        self._item_work = has_lists and self._added_cost("a", [0]).work - self._of_path("a").work
 
     def of(self, twin_id: str, label: str, reported: Mapping[str, Any]) -> Cost | None:
         """Returns the exact work and at least the size; None if the values need a closer look."""
@@ -104,12 +104,12 @@ class PlainCosts:
         size, work = total(map(self._of_path, paths))
         return Cost(size + _VALUE_BYTES * len(paths), work)
 
-    def _added(self, path: str, value: Any) -> Cost:
-        one = self._measured("", {path: value})
+    def _added_cost(self, path: str, value: Any) -> Cost:
+        one = self._creation_cost("", {path: value})
         none = self._of_label("")
         return Cost(one.size - none.size, one.work - none.work)
 
-    def _measured(self, label: str, reported: Mapping[str, Any]) -> Cost:
+    def _creation_cost(self, label: str, reported: Mapping[str, Any]) -> Cost:
         return Cost.of(plain_creation("a", label, reported), self._limits)
 
 

@@ -5,14 +5,14 @@ from collections.abc import Mapping
 from functools import lru_cache, partial
 from typing import Any, Final, TypeAlias
 
-from twinledger.bulk.importing.comparison import Comparison, Write, identity
+from twinledger.bulk.importing.comparison import Comparison, Write, comparison_key
 from twinledger.bulk.importing.findings import (
     TWIN_REFUSED,
     cause_and_detail,
     cause_of,
     value_text,
 )
-from twinledger.bulk.importing.lookups import incoming_count, whole
+from twinledger.bulk.importing.lookups import as_complete_twin, incoming_count
 from twinledger.bulk.records import Fate, Item, Position, advising
 from twinledger.bulk.tables.quantities import is_quantity
 from twinledger.client.connection.session import Session
@@ -44,7 +44,7 @@ class RelationshipComparison:
         self._comparison = comparison
         self._stored: dict[tuple[str, str, str], Mapping[str, Any]] = {
             (twin.id, relationship.name, relationship.target_id): relationship.properties
-            for twin in filter(None, map(whole, comparison.existing.values()))
+            for twin in filter(None, map(as_complete_twin, comparison.existing.values()))
             for relationship in twin.relationships
         }
         self._outgoing = Counter(source for source, _, _ in self._stored)
@@ -102,7 +102,7 @@ class RelationshipComparison:
         stored = self._stored[key]
         changed = {}
         for name, value in self._properties(key).items():
-            if name in stored and identity(stored[name]) == identity(value):
+            if name in stored and comparison_key(stored[name]) == comparison_key(value):
                 continue
             if name not in stored or comparison.conflict(
                 position,
@@ -139,7 +139,7 @@ class RelationshipComparison:
         for entry in entries:
             for name, written in entry.properties.items():
                 value = comparison.fitted(model, Slot.RELATIONSHIP, name, written, entry)
-                if identity(values.setdefault(name, value)) != identity(value):
+                if comparison_key(values.setdefault(name, value)) != comparison_key(value):
                     detail = f"{excerpt(name)} has two values in the import"
                     detail += f", the second in {entry.position}"
                     may_add = (

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any, Final, TypeAlias
 
-from twinledger.bulk.importing.comparison import Comparison, Write, identity
+from twinledger.bulk.importing.comparison import Comparison, Write, comparison_key
 from twinledger.bulk.importing.findings import cause_and_detail, value_text
 from twinledger.bulk.importing.graph.creations import (
     ABSENT,
@@ -15,7 +15,7 @@ from twinledger.bulk.importing.graph.creations import (
     paths_above,
     plain_creation,
 )
-from twinledger.bulk.importing.lookups import whole
+from twinledger.bulk.importing.lookups import as_complete_twin
 from twinledger.bulk.importing.new_twins import Doubt
 from twinledger.bulk.records import (
     Fate,
@@ -92,7 +92,7 @@ class TwinComparison:
         position = entries[0].position
         if twin_id in comparison.refused_twins:  # another of its rows is
             return Fate.REFUSED
-        twin = whole(comparison.existing.get(twin_id))
+        twin = as_complete_twin(comparison.existing.get(twin_id))
         route = comparison.staging.routes.get(twin_id)
         try:
             if twin and not (route and route.is_resumed):
@@ -196,13 +196,13 @@ class TwinComparison:
 
     def _update(self, twin: Twin, entries: Sequence[TwinEntry]) -> None:
         comparison = self._comparison
-        if not (top := comparison.revised.get(twin.id)):  # an element may change its class
+        if not (path_root := comparison.revised.get(twin.id)):  # an element may change its class
             self._check_model(twin, entries)
         stored: _Values = {(known.section, known.path): known.value for known in twin.properties}
         values = self._values(twin.id, entries)
         added = 0
         digests = comparison.staging.digests
-        outdated = _remove_outdated(stored, values, top) if top else _Values()
+        outdated = _remove_outdated(stored, values, path_root) if path_root else _Values()
         changed = [(key, ABSENT) for key in outdated]
         differences = [_difference(key, old, ABSENT, digests) for key, old in outdated.items()]
         for key, value in values.items():
@@ -211,10 +211,10 @@ class TwinComparison:
             if previous is ABSENT:
                 added += 1
                 _refuse_new(twin, key, stored, is_public=comparison.is_public)
-            elif identity(previous) == identity(value):
+            elif comparison_key(previous) == comparison_key(value):
                 comparison.present["properties"] += 1
                 continue
-            elif not _is_revised(key, top) and not comparison.conflict(
+            elif not _is_revised(key, path_root) and not comparison.conflict(
                 entries[0].position,
                 "the property has another value in the ledger",
                 f"{_subject(twin.id, key)} is {value_text(previous)}, not {value_text(value)}",
@@ -222,7 +222,7 @@ class TwinComparison:
                 self._differing.add(twin.id)
                 continue
             changed.append((key, value))
-            if top:
+            if path_root:
                 differences.append(_difference(key, previous, value, digests))
         if differences:
             comparison.differences[twin.id] = differences
@@ -265,7 +265,7 @@ class TwinComparison:
             for key, written in _items(entry):
                 section, path = key
                 value = self._comparison.fitted(model, _SLOTS[section], path, written, entry)
-                if key in values and identity(values[key]) != identity(value):
+                if key in values and comparison_key(values[key]) != comparison_key(value):
                     both = f"{value_text(values[key])} and {value_text(value)}"
                     detail = f"{_subject(twin_id, key)} is {both}"
                     if not self._comparison.contradiction(
@@ -318,17 +318,21 @@ def _items(entry: TwinEntry) -> Iterator[tuple[Key, Any]]:
         yield (Section.DESIRED, path), value
 
 
-def _is_revised(key: Key, top: str | None) -> bool:
+def _is_revised(key: Key, path_root: str | None) -> bool:
     """Returns whether a path is one that the reader of a building model fills."""
     section, path = key
-    return bool(top) and section is Section.REPORTED and path.partition("/")[0] in (top, "name")
+    return (
+        bool(path_root)
+        and section is Section.REPORTED
+        and path.partition("/")[0] in (path_root, "name")
+    )
 
 
-def _remove_outdated(stored: _Values, values: _Values, top: str) -> _Values:
+def _remove_outdated(stored: _Values, values: _Values, path_root: str) -> _Values:
     """Removes from `stored`, and returns, the values that a revised element no longer has."""
     outdated = _Values()
     for key in [*stored]:
-        if key in values or not _is_revised(key, top):
+        if key in values or not _is_revised(key, path_root):
             continue
         section, path = key
         if not any(type(values.get((section, parent))) is dict for parent in paths_above(path)):

@@ -46,7 +46,7 @@ def classify(
     former: FormerSamples,
     kind: FileKind,
     *,
-    identity: Callable[[Any], Hashable],
+    comparison_key: Callable[[Any], Hashable],
     corrects: bool,
     may_undo: bool,
 ) -> tuple[list[int], dict[int, tuple[Clash, list[Any]]]]:
@@ -54,9 +54,9 @@ def classify(
 
     Each recorded sample stands for one of the file, so a resumed file with two values for a time
     meets no conflict. An old file would undo corrections, which it does only if it `may_undo`.
-    `identity` returns what equal values share.
+    `comparison_key` returns what equal values share.
     """
-    lacking, others = _unmatched(times_us, values, recorded, identity)
+    lacking, others = _unmatched(times_us, values, recorded, comparison_key)
     counts = Counter(times_us[index] for index in lacking if times_us[index] in others)
     in_file = defaultdict[int, list[int]](list)
     if kind is FileKind.TABLE:
@@ -87,11 +87,11 @@ def _unmatched(
     times_us: Sequence[int],
     values: Sequence[Any],
     recorded: Iterable[tuple[int, Any]],
-    identity: Callable[[Any], Hashable],
+    comparison_key: Callable[[Any], Hashable],
 ) -> tuple[list[int], dict[int, list[Any]]]:
     """Returns the indexes that only the file has, and by time what only the ledger has."""
-    known = [((time_us, identity(value)), value) for time_us, value in recorded]
-    keys = [*zip(times_us, map(identity, values), strict=True)]
+    known = [((time_us, comparison_key(value)), value) for time_us, value in recorded]
+    keys = [*zip(times_us, map(comparison_key, values), strict=True)]
     left = Counter(key for key, _ in known)
     lacking = []
     for index, key in enumerate(keys):

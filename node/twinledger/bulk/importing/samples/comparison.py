@@ -9,7 +9,7 @@ from itertools import groupby
 from operator import eq
 from typing import TYPE_CHECKING, Any, Final
 
-from twinledger.bulk.importing.comparison import Comparison, identity
+from twinledger.bulk.importing.comparison import Comparison, comparison_key
 from twinledger.bulk.importing.corrections import CORRECTIONS_MAX
 from twinledger.bulk.importing.findings import (
     TWIN_REFUSED,
@@ -17,7 +17,7 @@ from twinledger.bulk.importing.findings import (
     private_cause_of,
     value_text,
 )
-from twinledger.bulk.importing.lookups import whole
+from twinledger.bulk.importing.lookups import as_complete_twin
 from twinledger.bulk.importing.naming import rename_advice
 from twinledger.bulk.importing.plan import TWO_READINGS, OnConflict
 from twinledger.bulk.importing.routes import PRESENT
@@ -33,7 +33,7 @@ from twinledger.bulk.importing.staging import (
     StagedSeries,
     in_order_of_time,
     sample_cells,
-    selected,
+    samples_at,
 )
 from twinledger.bulk.records import Fate, Item, Position, advising
 from twinledger.client.content.private_paths import has_private_name
@@ -152,9 +152,9 @@ class SampleComparison:
     def _takeable(self, series: StagedSeries, hours: list[Hour]) -> list[Hour]:
         """Refuses the new samples that a private series would not take, and returns the others."""
         private = self._private_of(series)
-        return self._unrefused(hours, private.refusals(series, hours)) if private else hours
+        return self._without_refused(hours, private.refusals(series, hours)) if private else hours
 
-    def _unrefused(
+    def _without_refused(
         self, hours: list[Hour], refusals: "list[tuple[Run, LedgerError]]"
     ) -> list[Hour]:
         if not refusals:
@@ -171,7 +171,7 @@ class SampleComparison:
     async def _new_private(
         self, private: "PrivatePlan", series: StagedSeries, hours: list[Hour]
     ) -> list[Hour]:
-        if not (hours := self._unrefused(hours, private.under_other_terms(series, hours))):
+        if not (hours := self._without_refused(hours, private.under_other_terms(series, hours))):
             return []
         held = await private.held(series, hours)
         new = []
@@ -204,7 +204,7 @@ class SampleComparison:
 
     def _public_fault(self, series: StagedSeries) -> str:
         comparison, twin_id = self._comparison, series.twin_id
-        twin = whole(comparison.existing.get(twin_id))
+        twin = as_complete_twin(comparison.existing.get(twin_id))
         known = [stored.name for stored in twin.series] if twin else []
         if twin and not comparison.is_public and (doubt := self._doubt_of_public(series, twin)):
             return doubt
@@ -293,7 +293,7 @@ class SampleComparison:
                 self._refuse(self._position(hour, index), cause, str(series))
             else:
                 kept.append(index)
-        return selected(hour, kept)
+        return samples_at(hour, kept)
 
     def _wanted(self, series: StagedSeries, hour: Hour) -> Hour:
         """Returns an hour's samples as they would be recorded: fitted, sorted and each once."""
@@ -304,13 +304,13 @@ class SampleComparison:
             return hour
         firsts: dict[object, int] = {}
         for index, (time_us, value) in enumerate(zip(hour.times_us, hour.values, strict=True)):
-            if firsts.setdefault((time_us, identity(value)), index) != index:
+            if firsts.setdefault((time_us, comparison_key(value)), index) != index:
                 position = self._position(hour, index)
                 self._comparison.accounts.add(
                     Item.READINGS, Fate.MERGED, 1, "repeated readings", position
                 )
         self._comparison.repeats += len(hour.lines) - len(firsts)
-        return selected(hour, [*firsts.values()])
+        return samples_at(hour, [*firsts.values()])
 
     def _fitted(self, series: StagedSeries, hour: Hour, model: ResolvedModel) -> Hour:
         route = self._comparison.staging.routes.get(series.twin_id)
@@ -345,7 +345,7 @@ class SampleComparison:
                 position, (cause, _) = self._position(hour, index), cause_and_detail(error)
                 self._comparison.offer_units(cause, series.column or names[1], unit, model_unit)
                 self._refuse(position, cause, value_text(value), cells)
-        return selected(hour, fitting)
+        return samples_at(hour, fitting)
 
     async def _new(self, series: StagedSeries, hours: list[Hour]) -> list[Hour]:
         """Returns the samples of `hours` that are to be recorded."""
@@ -369,7 +369,8 @@ class SampleComparison:
         """Returns the samples of an hour that are not among the recorded ones, and no conflict."""
         count = len(recorded)
         begins_alike = count <= len(hour.lines) and all(
-            time_us == other_us and (value is other or identity(value) == identity(other))
+            time_us == other_us
+            and (value is other or comparison_key(value) == comparison_key(other))
             for (time_us, value), other_us, other in zip(
                 recorded, hour.times_us, hour.values, strict=False
             )
@@ -381,7 +382,13 @@ class SampleComparison:
         kind = FileKind.EXPORT if series.is_from_ledger else FileKind.TABLE
         terms = {"corrects": self._corrects, "may_undo": self._may_undo}
         lacking, clashes = classify(
-            hour.times_us, hour.values, recorded, former, kind, identity=identity, **terms
+            hour.times_us,
+            hour.values,
+            recorded,
+            former,
+            kind,
+            comparison_key=comparison_key,
+            **terms,
         )
         self._comparison.present["samples"] += len(hour.lines) - len(lacking)
         left_out = set[int]()
@@ -389,7 +396,7 @@ class SampleComparison:
             indexes = [*group]
             if not self._settle(series, hour, indexes, *clashes[indexes[-1]]):
                 left_out.update(indexes)
-        return selected(hour, [index for index in lacking if index not in left_out])
+        return samples_at(hour, [index for index in lacking if index not in left_out])
 
     def _settle(
         self, series: StagedSeries, hour: Hour, indexes: list[int], clash: Clash, others: list[Any]
@@ -427,7 +434,7 @@ class SampleComparison:
 
 def _without(hour: Hour, indexes: set[int]) -> Hour:
     return (
-        selected(hour, [index for index in range(len(hour.lines)) if index not in indexes])
+        samples_at(hour, [index for index in range(len(hour.lines)) if index not in indexes])
         if indexes
         else hour
     )

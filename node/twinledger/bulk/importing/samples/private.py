@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from twinledger.bulk.importing.comparison import Comparison
-from twinledger.bulk.importing.lookups import whole
+from twinledger.bulk.importing.lookups import as_complete_twin
 from twinledger.bulk.importing.spool import Hour
 from twinledger.bulk.importing.staging import StagedSeries
 from twinledger.bulk.records import keep_cell
@@ -39,7 +39,7 @@ from twinledger.system.warning import redirected
 _LISTED_MAX: Final = 8
 
 
-class Held(NamedTuple):
+class StoredSamples(NamedTuple):
     """The ledger's samples of a private series, in the hours of an import.
 
     Attributes:
@@ -69,13 +69,17 @@ def _runs(series: StagedSeries, hours: list[Hour]) -> Iterator[Run]:
 class PrivatePlan:
     """The private series of one comparison. It lists them in `Staging.private`."""
 
-    def __init__(self, writer: Writer, comparison: Comparison, seconds: float | None) -> None:
+    def __init__(
+        self, writer: Writer, comparison: Comparison, timeout_seconds: float | None
+    ) -> None:
         self._writer = writer
         self._comparison = comparison
-        self._seconds = seconds
+        self._timeout_seconds = timeout_seconds
         self._staging = comparison.staging
         self._member = member_of(writer.sender.signer().identity)
-        self._known = KnownTerms(writer.session, seconds, writer.sender.co_authors, binds=True)
+        self._known = KnownTerms(
+            writer.session, timeout_seconds, writer.sender.co_authors, binds=True
+        )
         self._needed: dict[Series, Binding] = {}
         self._with_new = set[Series]()
         self._with_samples: dict[str, set[str]] = {}
@@ -173,13 +177,17 @@ class PrivatePlan:
 
     async def has_samples(self, series: StagedSeries) -> bool:
         """Returns whether a series has a private sample that this identity can read."""
-        twin = whole(self._comparison.existing.get(series.twin_id))
+        twin = as_complete_twin(self._comparison.existing.get(series.twin_id))
         if not (twin and self.is_bound(series)):
             return False
         if twin.id not in self._with_samples:
             with redirected(lambda _: None):
                 with_samples = await latest.with_latest(
-                    self._writer.session, self._writer.reads, twin, self._seconds, is_past=False
+                    self._writer.session,
+                    self._writer.reads,
+                    twin,
+                    self._timeout_seconds,
+                    is_past=False,
                 )
                 samples = with_samples.private_latest
             self._with_samples[twin.id] = {
@@ -187,7 +195,7 @@ class PrivatePlan:
             }
         return series.path in self._with_samples[twin.id]
 
-    async def held(self, series: StagedSeries, hours: list[Hour]) -> Held:
+    async def held(self, series: StagedSeries, hours: list[Hour]) -> StoredSamples:
         """Reads a bound series in the span of `hours`, which are sorted."""
         span = range(hours[0].times_us[0], hours[-1].times_us[-1] + 1)
         reader = SeriesReader(self._writer.session, self._writer.reads, series.twin_id, series.path)
@@ -200,11 +208,13 @@ class PrivatePlan:
         except LedgerError as error:
             if error.code not in (Code.SERIES_ERASED, Code.SERIES_IS_PRIVATE):
                 raise
-            return Held({}, FormerSamples(), [span] if error.code is Code.SERIES_IS_PRIVATE else [])
+            return StoredSamples(
+                {}, FormerSamples(), [span] if error.code is Code.SERIES_IS_PRIVATE else []
+            )
         by_hour = defaultdict[int, list[tuple[int, Any]]](list)
         for sample in samples:
             by_hour[hour_of(sample[0])].append(sample)
-        return Held(by_hour, former, unseen_periods(samples))
+        return StoredSamples(by_hour, former, unseen_periods(samples))
 
     def under_other_terms(
         self, series: StagedSeries, hours: list[Hour]
@@ -247,7 +257,7 @@ class PrivatePlan:
         comparison.warnings += sorted(finding for findings in unheeded for finding in findings)[
             :_LISTED_MAX
         ]
-        binder = Binder(self._writer, self._seconds, is_strict=True)
+        binder = Binder(self._writer, self._timeout_seconds, is_strict=True)
         new = self._planned_models()
         await binder.plan(binds, new)
         await binder.check_identities(self._staging.privacy.readers)

@@ -10,7 +10,7 @@ from itertools import chain
 from typing import Any, Final, TypeAlias
 
 from twinledger.bulk.importing.comparison import Comparison
-from twinledger.bulk.importing.lookups import whole
+from twinledger.bulk.importing.lookups import as_complete_twin
 from twinledger.bulk.importing.spool import Hour
 from twinledger.bulk.importing.staging import (
     StagedSeries,
@@ -78,7 +78,7 @@ class RecordedHours:
 
     async def totals(self, series: StagedSeries, hours: list[Hour]) -> dict[int, Totals]:
         """Returns the totals of the hours in a window that ever had samples in the ledger."""
-        twin = whole(self._comparison.existing.get(series.twin_id))
+        twin = as_complete_twin(self._comparison.existing.get(series.twin_id))
         if twin is None or not hours:
             return {}
         from_us = start_of(hours[0])

@@ -14,8 +14,8 @@ from typing import Any, Final
 
 from twinledger.bulk.archive.earlier_models import units_of
 from twinledger.bulk.importing.comparison import Comparison, Write
-from twinledger.bulk.importing.lookups import whole
-from twinledger.bulk.importing.route_steps import completed, is_from_rule
+from twinledger.bulk.importing.lookups import as_complete_twin
+from twinledger.bulk.importing.route_steps import complete_migration, is_from_rule
 from twinledger.bulk.importing.routes import PRESENT, Route
 from twinledger.bulk.importing.spool import Hour
 from twinledger.bulk.importing.staging import StagedSeries, in_order_of_time
@@ -212,7 +212,7 @@ class Router:
     def _admit(self, twin_id: str, route: Route, stages: set[int]) -> None:
         """Keeps a route, unless the twin exists with a model that is not on it."""
         comparison = self._comparison
-        if twin := whole(comparison.existing.get(twin_id)):
+        if twin := as_complete_twin(comparison.existing.get(twin_id)):
             if not twin.model.startswith(CHECKED_PREFIX):  # any label takes the same samples
                 route.models = [twin.model, *route.models[1:]]
             # An interrupted import leaves a twin with samples, and what rules have made of them.
@@ -304,7 +304,7 @@ class Router:
         bare = self._write(migration, "twins", new.twin_id, route)
         migration.migrate_twin.changes.extend(new.changes)
         full = self._write(migration, "twins", new.twin_id, route)
-        cost = completed(full, None, self._comparison).cost
+        cost = complete_migration(full, None, self._comparison).cost
         if Room.of(self._comparison.limits).share(cost) <= 1:
             return [full]
         update.update_twin.changes.extend(new.changes)

@@ -14,8 +14,8 @@ from enum import IntEnum, auto
 from functools import cache
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
-from twinledger.bulk.importing.comparison import Comparison, identity
-from twinledger.bulk.importing.lookups import whole
+from twinledger.bulk.importing.comparison import Comparison, comparison_key
+from twinledger.bulk.importing.lookups import as_complete_twin
 from twinledger.bulk.importing.naming import Naming
 from twinledger.bulk.importing.samples.recorded_hours import RecordedHours, start_of, windows
 from twinledger.bulk.importing.spool import Hour
@@ -70,7 +70,7 @@ class _Match(NamedTuple):
         )
 
 
-class _Recorded(NamedTuple):
+class _RecordedHour(NamedTuple):
     """An hour of the ledger, and the samples that corrections have taken from it."""
 
     samples: set[tuple[int, Hashable]]
@@ -202,10 +202,10 @@ class _Search:
         self._recorded = recorded
         self._private = private
         self._naming = Naming(comparison.limits.max_path_depth)  # its names stay out of the plan
-        twins = ((key, whole(summary)) for key, summary in comparison.existing.items())
+        twins = ((key, as_complete_twin(summary)) for key, summary in comparison.existing.items())
         self.known = {(key, series.name) for key, twin in twins if twin for series in twin.series}
         self._span = cache(self._staging.spool.span)
-        self._held: dict[tuple[str, str, int], _Recorded] = {}
+        self._held: dict[tuple[str, str, int], _RecordedHour] = {}
         self._held_count = 0
 
     def fuller_names(self, series: StagedSeries) -> Iterator[tuple[str, Affixes]]:
@@ -284,8 +284,8 @@ class _Search:
             for hour, (samples, times_us, former) in await self._beside(series, window):
                 for at, value in zip(hour.times_us, hour.values, strict=True):
                     was_corrected = former and sample_identity(at, value) in former
-                    if was_corrected or (at, identity(value)) in samples:
-                        shared[identity(value)] += 1
+                    if was_corrected or (at, comparison_key(value)) in samples:
+                        shared[comparison_key(value)] += 1
                     else:
                         differences += at in times_us
             if differences:  # the commonest value may be a 0 that all sensors have
@@ -297,7 +297,7 @@ class _Search:
 
     async def _beside(
         self, series: StagedSeries, window: list[Hour]
-    ) -> list[tuple[Hour, _Recorded]]:
+    ) -> list[tuple[Hour, _RecordedHour]]:
         """Returns each hour with the ledger's, which is kept for the next sensor."""
         if self._held_count > _HELD_SAMPLES_MAX:
             self._held = {}
@@ -311,7 +311,7 @@ class _Search:
         former = await self._recorded.former(series, totals)
         for key in missing:
             if (of_hour := recorded.get(key[2], ())) is not None:  # else its blocks are pruned
-                samples = {(at, identity(value)) for at, value in of_hour}
-                self._held[key] = _Recorded(samples, {at for at, _ in samples}, former.every)
+                samples = {(at, comparison_key(value)) for at, value in of_hour}
+                self._held[key] = _RecordedHour(samples, {at for at, _ in samples}, former.every)
                 self._held_count += len(samples) + 1
         return [(hour, self._held[key]) for key, hour in hours.items() if key in self._held]

@@ -6,12 +6,12 @@ from typing import Any, Final, NamedTuple
 
 from twinledger.bulk.records import (
     Fate,
+    FormatEntry,
     Item,
     Loss,
     Position,
     Record,
     Refusal,
-    StandardEntry,
     Tally,
 )
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -24,7 +24,7 @@ from twinledger.plugins.epcis.documents.events import (
     read_event,
     typed,
 )
-from twinledger.plugins.epcis.documents.sensors import Sensed, sensed
+from twinledger.plugins.epcis.documents.sensors import SensorReadings, sensed
 
 CONTEXT: Final = "https://ref.gs1.org/standards/epcis/2.0.0/epcis-context.jsonld"
 _GS1_CONTEXT: Final = re.compile(r"https?://(?:ref\.gs1\.org|gs1\.github\.io)/.*epcis-context.*")
@@ -70,10 +70,10 @@ class Provenance(NamedTuple):
 
 
 class FileEvent(NamedTuple):
-    """The content of a `StandardEntry`."""
+    """The content of a `FormatEntry`."""
 
     event: Event
-    sensed: Sensed
+    sensed: SensorReadings
     provenance: Provenance
 
 
@@ -154,7 +154,7 @@ def _read_event(
     yield Tally(Item.ENTRIES, Fate.READ)
     try:
         event = read_event(context.added_to(body))
-        yield StandardEntry("epcis", position, FileEvent(event, sensed(event), provenance))
+        yield FormatEntry("epcis", position, FileEvent(event, sensed(event), provenance))
     except BadEventError as error:
         cause, *detail = error.args
         yield Refusal(position, cause, ": ".join(filter(None, (where, *detail))))

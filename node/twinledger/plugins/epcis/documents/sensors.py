@@ -50,7 +50,7 @@ class Reading(NamedTuple):
     unit: str
 
 
-class Sensed(NamedTuple):
+class SensorReadings(NamedTuple):
     """The readings of an event, the twins that they are about, and how many other values it has."""
 
     twin_ids: list[str]
@@ -58,7 +58,7 @@ class Sensed(NamedTuple):
     other_count: int
 
 
-def sensed(event: Event) -> Sensed:
+def sensed(event: Event) -> SensorReadings:
     """Reads an event's reports, or raises `BadEventError`."""
     by_series = defaultdict[str, defaultdict[str, list[Reading]]](lambda: defaultdict(list))
     other_count = 0
@@ -78,10 +78,10 @@ def sensed(event: Event) -> Sensed:
         for device, own in by_device.items()
         for reading in own
     ]
-    return Sensed(_subjects(event) if readings else [], readings, other_count)
+    return SensorReadings(_subjects(event) if readings else [], readings, other_count)
 
 
-def twins_of(event: Event, readings: Sensed) -> list[str]:
+def twins_of(event: Event, readings: SensorReadings) -> list[str]:
     """Returns all twins that an event names or measures."""
     return [*filter(None, (event.parent, *event.named, *event.inputs, *readings.twin_ids))]
 

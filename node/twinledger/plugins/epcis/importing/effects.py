@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Iterable
 from typing import Any, NamedTuple, TypeAlias
 
-from twinledger.bulk.importing.comparison import Comparison, Write, identity
+from twinledger.bulk.importing.comparison import Comparison, Write, comparison_key
 from twinledger.bulk.importing.findings import cause_and_detail
 from twinledger.bulk.importing.staging import Staging
 from twinledger.bulk.records import Loss, Position, RelationshipEntry
@@ -24,7 +24,7 @@ from twinledger.plugins.epcis.documents.facts import (
 from twinledger.plugins.epcis.importing.log import Entry
 from twinledger.plugins.epcis.importing.outcomes import Outcomes
 from twinledger.plugins.epcis.importing.things import FOREIGN, Thing, Things
-from twinledger.plugins.epcis.importing.vouching import Vouching
+from twinledger.plugins.epcis.importing.vouching import WritersByTwin
 
 _ByTwin: TypeAlias = dict[str, dict[Fact, Position]]
 
@@ -53,7 +53,7 @@ class Effects:
         self,
         live: Iterable[Entry],
         wrong: Iterable[Entry],
-        vouching: Vouching,
+        vouching: WritersByTwin,
         *,
         with_properties: bool,
     ) -> None:
@@ -164,7 +164,7 @@ class Effects:
         for path, value in (await self.outcomes.values(thing)).items():
             if any(overlap(f"reported/{path}", private_path) for private_path in private):
                 self.private_paths[f"{path_name(path)} of {twin_name(thing.id)}"] = None
-            elif identity(stored.get(path)) != identity(value):
+            elif comparison_key(stored.get(path)) != comparison_key(value):
                 yield path, value
             else:
                 self._present["properties"] += value is not None

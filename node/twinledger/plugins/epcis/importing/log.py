@@ -7,8 +7,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import count
 from typing import Any, Final, NamedTuple
 
+from twinledger.bulk.importing.format_planner import Client
 from twinledger.bulk.importing.lookups import existing_twins
-from twinledger.bulk.importing.standard import Client
 from twinledger.bulk.records import ModelDocument, Position, Record, TwinEntry
 from twinledger.client.private_series.privacy import Privacy
 from twinledger.client.records.twins import Twin
@@ -33,7 +33,7 @@ from twinledger.plugins.epcis.documents.event_log import (
 from twinledger.plugins.epcis.documents.events import STEPS, Event, digest_of
 from twinledger.plugins.epcis.documents.facts import facts_of
 from twinledger.plugins.epcis.documents.identifiers import has_key
-from twinledger.plugins.epcis.documents.sensors import Sensed, twins_of
+from twinledger.plugins.epcis.documents.sensors import SensorReadings, twins_of
 from twinledger.plugins.epcis.importing.origins import Origins
 from twinledger.plugins.epcis.log_reader import is_genuine, logs, series_of
 from twinledger.system.warning import redirected, warn
@@ -46,7 +46,7 @@ class Entry(NamedTuple):
 
     position: Position
     event: Event
-    sensed: Sensed
+    sensed: SensorReadings
 
     @property
     def twin_ids(self) -> list[str]:

@@ -6,7 +6,7 @@ from typing import Any, Final, NamedTuple
 
 import grpc
 
-from twinledger.bulk.importing.standard import Client
+from twinledger.bulk.importing.format_planner import Client
 from twinledger.client.private_series.reading.holder_calls import HolderCalls
 from twinledger.client.private_series.reading.origins import SegmentOrigins
 from twinledger.client.private_series.reading.pages import SeriesPages
@@ -28,7 +28,7 @@ _UNLISTED: Final = (Code.ACCESS_DENIED, Code.CONTENT_UNAVAILABLE, Code.SERIES_ER
 _ALL_VERSIONS: Final = range(1, INT_MAX)
 
 
-class Recorded(NamedTuple):
+class RecordedSample(NamedTuple):
     """A sample as it was recorded, and its transaction."""
 
     time_us: int
@@ -52,7 +52,7 @@ class Origins:
             self._identities[name] = await identity_record(self._client.reads, name)
         return self._identities[name]
 
-    async def public(self, twin: Twin, series: str, span: range) -> AsyncIterator[Recorded]:
+    async def public(self, twin: Twin, series: str, span: range) -> AsyncIterator[RecordedSample]:
         """Yields at least the public samples of a span of time."""
         if all(stored.name != series for stored in twin.series):
             return
@@ -61,9 +61,9 @@ class Origins:
             async for update in self.history(twin.id, versions):
                 if update.kind and update.origin.authors:
                     for sample in update.samples.get(series, ()):
-                        yield Recorded(*sample, update.origin)
+                        yield RecordedSample(*sample, update.origin)
 
-    async def private(self, twin: Twin, series: str, span: range) -> AsyncIterator[Recorded]:
+    async def private(self, twin: Twin, series: str, span: range) -> AsyncIterator[RecordedSample]:
         """Yields the private samples of a span's hours, except for those of a correction."""
         hours = _whole_hours(span)
         for record in (
@@ -82,7 +82,7 @@ class Origins:
                 samples = (sample for sample in page.samples if sample[:2] not in corrected)
                 with suppress_codes(*_UNLISTED):  # only the sealed ones need a list
                     for proven_sample in sorted(samples, key=lambda sample: sample.origin is None):
-                        yield Recorded(
+                        yield RecordedSample(
                             *proven_sample[:2], await self._segments.of(record, proven_sample)
                         )
 

@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Any, Final, TypeAlias
 
-from twinledger.bulk.importing.comparison import identity
+from twinledger.bulk.importing.comparison import comparison_key
 from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.escapes import path_name, twin_name
@@ -22,7 +22,7 @@ from twinledger.plugins.epcis.documents.facts import (
     values_of,
 )
 from twinledger.plugins.epcis.importing.things import Thing, Things
-from twinledger.plugins.epcis.importing.vouching import Vouching, Writers
+from twinledger.plugins.epcis.importing.vouching import Writers, WritersByTwin
 
 _Facts: TypeAlias = Mapping[str, Collection[Fact]]
 _Values: TypeAlias = list[tuple[Any, Fact]]
@@ -59,7 +59,7 @@ class _Links:
 class Outcomes:
     """The state that follows from the recorded facts, with those `stated` and `withdrawn` now."""
 
-    def __init__(self, stated: _Facts, withdrawn: _Facts, vouching: Vouching) -> None:
+    def __init__(self, stated: _Facts, withdrawn: _Facts, vouching: WritersByTwin) -> None:
         self._stated = stated
         self._withdrawn = withdrawn
         self._vouching = vouching
@@ -202,9 +202,11 @@ class Outcomes:
             choice.value([(given, fact) for given, fact in own if fact not in left_out], writers)
             for left_out in (ignored, {fact for _, fact in doubted}, ())
         )
-        if doubted and not identity(value) == identity(by_trusted) == identity(by_all):
+        if doubted and not comparison_key(value) == comparison_key(by_trusted) == comparison_key(
+            by_all
+        ):
             passed_over = _NOT_RESTORED if choice.undone else _IGNORED
-            doubt = _OBEYED if identity(value) != identity(by_trusted) else passed_over
+            doubt = _OBEYED if comparison_key(value) != comparison_key(by_trusted) else passed_over
             _, last_doubted = doubted[-1]
             self._doubts[doubt].append(f"{choice.name} (by {writers.name(last_doubted)})")
         return value
@@ -228,7 +230,9 @@ class _Property:
 
     def has(self, value: Any) -> bool:
         """Returns whether that is its present value."""
-        return self._stored is not None and identity(self._stored.value) == identity(value)
+        return self._stored is not None and comparison_key(self._stored.value) == comparison_key(
+            value
+        )
 
     def value(self, ordered: _Values, writers: Writers) -> Any:
         """Returns the property's value after the facts in `ordered`."""

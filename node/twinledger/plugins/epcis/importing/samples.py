@@ -4,7 +4,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any, Final, TypeAlias
 
-from twinledger.bulk.importing.comparison import Comparison, identity
+from twinledger.bulk.importing.comparison import Comparison, comparison_key
 from twinledger.bulk.importing.staging import Staging
 from twinledger.bulk.records import Fate, Item, Loss, Note, Position, SampleRun, Tally
 from twinledger.client.reading.best_effort import abbreviated_list
@@ -66,12 +66,12 @@ class SampleStager:
 
         Those in `again` are recorded once more, under the importer's name.
         """
-        known = {(time_us, identity(value)) for time_us, value in recorded}
-        known -= {(time_us, identity(value)) for time_us, value in again}
+        known = {(time_us, comparison_key(value)) for time_us, value in recorded}
+        known -= {(time_us, comparison_key(value)) for time_us, value in again}
         new = [
             ((time_us, value), position)
             for (time_us, value), position in wanted
-            if (time_us, identity(value)) not in known
+            if (time_us, comparison_key(value)) not in known
         ]
         positions = {time_us: position for (time_us, _), position in new}
         beside = [

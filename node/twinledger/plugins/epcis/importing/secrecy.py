@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
-from twinledger.bulk.importing.standard import Client
+from twinledger.bulk.importing.format_planner import Client
 from twinledger.client.private_series.privacy import Privacy
 from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.ledger.escapes import twin_name

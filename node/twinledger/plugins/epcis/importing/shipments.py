@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from twinledger.bulk.importing.comparison import Comparison
 from twinledger.bulk.importing.delivery import Delivery
-from twinledger.bulk.importing.standard import Client
+from twinledger.bulk.importing.format_planner import Client
 from twinledger.bulk.records import Position
 from twinledger.client.approvals.approvals import Approvals
 from twinledger.client.custody import CustodyChanges
@@ -69,11 +69,13 @@ class Shipments:
         unseen_alarm: The error for an acceptance that was refused because of an alarm, if any.
     """
 
-    def __init__(self, member: str, parties: Parties, protocol: int, seconds: float | None) -> None:
+    def __init__(
+        self, member: str, parties: Parties, protocol: int, timeout_seconds: float | None
+    ) -> None:
         self._has_custody = Feature.CUSTODY.is_in(protocol)
         self._member = member
         self._parties = parties
-        self._seconds = seconds
+        self._timeout_seconds = timeout_seconds
         self.met: set[str] = set()
         self.unseen_alarm: LedgerError | None = None
         self._approvals: dict[str, list[tuple[Approval, HandOver]]] = {}
@@ -328,7 +330,9 @@ class Shipments:
         ):
             raise _NoHandOverError(f"approval {number} offers more than it names; see {look}")
         approvals = Approvals(*client)
-        conditions = (await approvals.preview(number, timeout_seconds=self._seconds)).conditions
+        conditions = (
+            await approvals.preview(number, timeout_seconds=self._timeout_seconds)
+        ).conditions
         if alarms := " ".join(
             sentence for condition in conditions for sentence in condition.alarm_sentences
         ):
@@ -358,12 +362,14 @@ class Shipments:
     async def send_answers(self, client: Client, delivery: Delivery) -> None:
         """Withdraws and accepts. That comes first, since unpacking would spoil an offer."""
         approvals = Approvals(*client)
-        seconds = self._seconds
+        timeout_seconds = self._timeout_seconds
         for number, reason in self._withdrawals.items():
-            answer = await approvals.withdraw(number, reason, timeout_seconds=seconds)
+            answer = await approvals.withdraw(number, reason, timeout_seconds=timeout_seconds)
             delivery.note_recorded("hand_overs", 1, [*filter(None, [answer.receipt])])
         for number, approval in self._acceptances.items():
-            answer = await approvals.approve(number, approval.hash, seen=0, timeout_seconds=seconds)
+            answer = await approvals.approve(
+                number, approval.hash, seen=0, timeout_seconds=timeout_seconds
+            )
             if not answer.executed:
                 detail = (
                     f"approval {number} is signed, but not executed: {answer.code or 'it waits'}"
@@ -380,7 +386,7 @@ class Shipments:
                 at=Timestamp(time_us),
                 note=NOTE,
                 with_parts=True,
-                timeout_seconds=self._seconds,
+                timeout_seconds=self._timeout_seconds,
             )
             receipt = result.approval.receipt if result.approval else result.receipt
             delivery.note_recorded("hand_overs", 1, [*filter(None, [receipt])])

@@ -13,9 +13,9 @@ from typing import Final
 
 from twinledger.bulk.importing.comparison import Comparison
 from twinledger.bulk.importing.delivery import Delivery
+from twinledger.bulk.importing.format_planner import Client, FormatPlanner
 from twinledger.bulk.importing.plan import OnConflict
 from twinledger.bulk.importing.staging import Staging
-from twinledger.bulk.importing.standard import Client, Standard
 from twinledger.bulk.records import Fate, Item, Loss, Note, Position, Refusal, Tally, TwinEntry
 from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.core.consortium.members import Consortium
@@ -39,7 +39,7 @@ from twinledger.plugins.epcis.importing.samples import Readings, SampleStager, r
 from twinledger.plugins.epcis.importing.secrecy import erased_sample, private_leak, public_leak
 from twinledger.plugins.epcis.importing.shipments import Shipments, things_of
 from twinledger.plugins.epcis.importing.things import ELSEWHERE, FOREIGN, Things
-from twinledger.plugins.epcis.importing.vouching import Vouching
+from twinledger.plugins.epcis.importing.vouching import WritersByTwin
 from twinledger.plugins.epcis.importing.withdrawals import READING_REASON, Withdrawals
 from twinledger.system.warning import warn
 
@@ -63,32 +63,32 @@ _OF_OTHERS: Final = "events that this ledger has as those of other members"
 _AGAINST_OWN: Final = "other members' error declarations of your events"
 
 
-class EpcisImport(Standard):
+class EpcisImport(FormatPlanner):
     """Imports EPCIS. Each comparison begins afresh."""
 
     _events: "_Events"
 
     async def stage(self, client: Client, staging: Staging) -> None:
-        """See `Standard`."""
+        """See `FormatPlanner`."""
         self._events = _Events(self, client, staging)
         await self._events.stage()
 
     async def compare(self, client: Client, comparison: Comparison) -> None:  # noqa: ARG002
-        """See `Standard`."""
+        """See `FormatPlanner`."""
         await self._events.compare(comparison)
 
     @property
     def has_second_pass(self) -> bool:
-        """See `Standard`."""
+        """See `FormatPlanner`."""
         return self._events.has_second_pass
 
     async def send_first(self, client: Client, delivery: Delivery) -> None:
-        """See `Standard`."""
+        """See `FormatPlanner`."""
         await self._events.shipments.send_answers(client, delivery)
         await self._events.withdrawals.send(client, delivery)
 
     async def send_last(self, client: Client, delivery: Delivery) -> None:
-        """See `Standard`."""
+        """See `FormatPlanner`."""
         if not self.has_second_pass:
             await self._events.shipments.send_offers(client, delivery)
 
@@ -99,7 +99,7 @@ class _Events:
     shipments: Shipments
     _effects: Effects
 
-    def __init__(self, files: Standard, client: Client, staging: Staging) -> None:
+    def __init__(self, files: FormatPlanner, client: Client, staging: Staging) -> None:
         self._files, self._choices = files, files.choices
         self._client, self._staging = client, staging
         self._member = member_of(client.writer.sender.signer().identity)
@@ -116,11 +116,11 @@ class _Events:
         staging.revocable_reason, staging.two_readings = READING_REASON, _TWO_READINGS
 
     async def stage(self) -> None:
-        client, seconds = self._client, self._files.timeout_seconds
-        state = await client.reads.consortium(seconds, allow_uncertified=False)
+        client, timeout_seconds = self._client, self._files.timeout_seconds
+        state = await client.reads.consortium(timeout_seconds, allow_uncertified=False)
         members = [member.name for member in state.consortium.members]
         parties = Parties(self._choices.parties, members)
-        self.shipments = Shipments(self._member, parties, state.protocol_in_force, seconds)
+        self.shipments = Shipments(self._member, parties, state.protocol_in_force, timeout_seconds)
         entries = self._distinct()
         await self._log.read(client, [entry.event.time_us for entry in entries])
         with_properties = self._choices.public or not self._choices.privacy.is_asked
@@ -129,7 +129,7 @@ class _Events:
         self._sort_out(entries)
         if any(entry.event.step in STEPS for entry in entries):
             await self.shipments.read(client)
-        vouching = Vouching(client, self._origins, self._things, members)
+        vouching = WritersByTwin(client, self._origins, self._things, members)
         self._effects = Effects(self._live, self._wrong, vouching, with_properties=with_properties)
         self._readings, losses = readings_of(self._live, self._samples.count_repeat)
         unfit = (property_groups(entry.event)[1] for entry in self._live)

@@ -5,8 +5,8 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from twinledger.bulk.importing.lookups import ModelLibrary, existing_twins, whole
-from twinledger.bulk.importing.standard import Client
+from twinledger.bulk.importing.format_planner import Client
+from twinledger.bulk.importing.lookups import ModelLibrary, as_complete_twin, existing_twins
 from twinledger.client.reading.twin_lists import for_each
 from twinledger.client.records.twins import Twin
 from twinledger.core.inputs.fitting import ResolvedModel, Slot
@@ -68,10 +68,12 @@ class Thing:
 class Things(dict[str, Thing]):
     """The twins of one comparison, by id."""
 
-    def __init__(self, client: Client, member: str, new_model: str, seconds: float | None) -> None:
+    def __init__(
+        self, client: Client, member: str, new_model: str, timeout_seconds: float | None
+    ) -> None:
         """`new_model` is that of the twins that the import creates."""
         super().__init__()
-        self._client, self._seconds = client, seconds
+        self._client, self._timeout_seconds = client, timeout_seconds
         self.member: str = member
         self.new_model = new_model
         self._library = ModelLibrary(client.reads)
@@ -87,9 +89,9 @@ class Things(dict[str, Thing]):
         ids = {twin_id for twin_id in twin_ids if twin_id not in self}
         twins = await existing_twins(self._client.reads, ids, ids, lambda _: None)
         models = {self.new_model, *(summary.model for summary in twins.values())}
-        await self._library.load(models, self._seconds)
+        await self._library.load(models, self._timeout_seconds)
         for twin_id in sorted(ids):
-            twin = whole(twins.get(twin_id))
+            twin = as_complete_twin(twins.get(twin_id))
             model = self._library.get(twin.model if twin else self.new_model)
             thing = self[twin_id] = Thing(twin_id, twin, model)
             thing.obstacle = _RETIRED if twin and twin.retired else ""
@@ -165,7 +167,7 @@ class Things(dict[str, Thing]):
         if thing.twin is None or thing.twin.owner == self.member:
             return False  # if that is denied, the import should stop
         if (key := (thing.id, path)) not in self._denied:
-            rights = await self._client.reads.explanation(thing.id, path, "", self._seconds)
+            rights = await self._client.reads.explanation(thing.id, path, "", self._timeout_seconds)
             self._denied[key] = not any(
                 decision.allowed
                 for decision in rights.decisions

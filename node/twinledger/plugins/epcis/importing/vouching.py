@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Collection, Iterable, Sequence
 from itertools import product
 from typing import Final
 
-from twinledger.bulk.importing.standard import Client
+from twinledger.bulk.importing.format_planner import Client
 from twinledger.client.plans.consequences.rule_rights import access_of
 from twinledger.client.reading.custody import ENTRIES_MAX, read_custody
 from twinledger.client.reading.twin_lists import for_each
@@ -25,7 +25,7 @@ from twinledger.core.twins.access import Access
 from twinledger.core.twins.records import Origin
 from twinledger.plugins.epcis.documents.facts import SERIES, Fact, facts_of, is_fact, paths_of
 from twinledger.plugins.epcis.importing.log import Log
-from twinledger.plugins.epcis.importing.origins import Origins, Recorded
+from twinledger.plugins.epcis.importing.origins import Origins, RecordedSample
 from twinledger.plugins.epcis.importing.things import Thing, Things, needed_for
 
 _CHANGES_OF_POLICY: Final = ("put_access_rule", "delete_access_rule", "transfer_twin")
@@ -115,7 +115,9 @@ class Writers:
             for access in accesses
         )
 
-    async def _follow(self, updates: AsyncIterator[TwinUpdate], private: list[Recorded]) -> None:
+    async def _follow(
+        self, updates: AsyncIterator[TwinUpdate], private: list[RecordedSample]
+    ) -> None:
         """Notes the origins, and trusts the facts of a seller.
 
         The `private` facts, latest first, are in no update. Each leaves the list at its position.
@@ -139,13 +141,13 @@ class Writers:
             owner = _member(origin) if update.kind == "create_twin" else owner
             for path in _changed_paths(update):
                 self._changed_us[author, path] = origin.block_time_us
-            self._note(Recorded(*sample, origin) for sample in update.samples.get(SERIES, ()))
+            self._note(RecordedSample(*sample, origin) for sample in update.samples.get(SERIES, ()))
             changed = ((change.time_us, change.old) for change in update.corrected.get(SERIES, ()))
             for fact in (Fact.of(us, value) for us, value in changed if is_fact(value)):
                 self.origins.pop(fact, None)  # whoever states it again is a new writer
                 self.doubted.add(fact)
 
-    def _note(self, samples: Iterable[Recorded]) -> None:
+    def _note(self, samples: Iterable[RecordedSample]) -> None:
         """Notes the origins of recorded facts, and trusts those whose writer has shown its right.
 
         An import makes a change and then records its fact. That shows a right that has ended.
@@ -159,7 +161,7 @@ class Writers:
                 self.doubted.discard(fact)
 
 
-class Vouching:
+class WritersByTwin:
     """The writers of the twins of one comparison, each read when first needed."""
 
     def __init__(

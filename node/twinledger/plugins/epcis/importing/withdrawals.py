@@ -8,7 +8,7 @@ from typing import Final, NamedTuple, TypeAlias
 from twinledger.bulk.importing.comparison import Comparison
 from twinledger.bulk.importing.delivery import Delivery
 from twinledger.bulk.importing.findings import cause_of
-from twinledger.bulk.importing.standard import Client
+from twinledger.bulk.importing.format_planner import Client
 from twinledger.bulk.records import Position
 from twinledger.client.correcting.corrector import SeriesCorrector, Wanted
 from twinledger.client.reading.best_effort import abbreviated_list
@@ -62,8 +62,8 @@ class Withdrawals:
         leaving: The readings that they withdraw, by twin and series.
     """
 
-    def __init__(self, seconds: float | None) -> None:
-        self._seconds = seconds
+    def __init__(self, timeout_seconds: float | None) -> None:
+        self._timeout_seconds = timeout_seconds
         self._planned: list[_Withdrawal] = []
         self._denied = 0
         self._upheld: list[str] = []
@@ -127,7 +127,9 @@ class Withdrawals:
         planned = self._planned
         self._planned = []
         for withdrawal in planned:
-            corrector = SeriesCorrector(*client, *withdrawal[:3], timeout_seconds=self._seconds)
+            corrector = SeriesCorrector(
+                *client, *withdrawal[:3], timeout_seconds=self._timeout_seconds
+            )
             try:
                 await corrector.run(withdrawal.wanted, dry_run=True)
             except LedgerError as error:
@@ -157,7 +159,7 @@ class Withdrawals:
         note = partial(delivery.note_recorded, "withdrawals")
         for withdrawal in self._planned:
             await SeriesCorrector(
-                *client, *withdrawal[:3], timeout_seconds=self._seconds, on_corrected=note
+                *client, *withdrawal[:3], timeout_seconds=self._timeout_seconds, on_corrected=note
             ).run(withdrawal.wanted)
 
 

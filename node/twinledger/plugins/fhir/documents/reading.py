@@ -6,13 +6,13 @@ from typing import Any, Final, NamedTuple
 
 from twinledger.bulk.records import (
     Fate,
+    FormatEntry,
     Item,
     Loss,
     Note,
     Position,
     Record,
     Refusal,
-    StandardEntry,
     Tally,
 )
 from twinledger.plugins.fhir.documents.elements import objects, text, wrong_type
@@ -62,7 +62,7 @@ def _records(
             return
         if kind in KINDS:
             resource = Resource.of(entry["resource"], text(entry, "fullUrl"))
-            yield StandardEntry("fhir", position, Entry(position, number, resource, labels))
+            yield FormatEntry("fhir", position, Entry(position, number, resource, labels))
         else:
             yield from _left_out(kind, entry)
     except ValueError as error:

@@ -82,7 +82,7 @@ def results_of(content: dict[str, Any], json: str) -> tuple[Result, ...]:
     time_us, precision = _time(content)
     exclusion = _exclusion(content, json, time_us)
     results = []
-    for element, panel in _valued(content):
+    for element, panel in _parts_with_values(content):
         value = _number(element)
         quantity = part(element, "valueQuantity")
         code, display = _concept(part(element, "code"))
@@ -99,7 +99,7 @@ def is_void(content: dict[str, Any]) -> bool:
     return STATUSES[content["status"]] > AMENDED
 
 
-def _valued(content: dict[str, Any]) -> Iterator[tuple[dict[str, Any], str]]:
+def _parts_with_values(content: dict[str, Any]) -> Iterator[tuple[dict[str, Any], str]]:
     """Yields each part that has a value or says why not, with its `Measure.panel`."""
     panel = _concept(content["code"])[0]
     for element in (content, *objects(content, "component")):

@@ -50,7 +50,7 @@ _FUTURE: Final = "the time is in the future"
 _CONFLICTS: Final = (Relation.UNORDERED, Relation.DOUBTFUL)
 
 
-class Located(NamedTuple):
+class LocatedEntry(NamedTuple):
     """A resource with its twin.
 
     Attributes:
@@ -68,7 +68,7 @@ class Located(NamedTuple):
     others: tuple[str, ...] = ()
 
 
-def locate(entries: Sequence[Entry], register: Register) -> list[Located]:
+def locate(entries: Sequence[Entry], register: Register) -> list[LocatedEntry]:
     """Returns the Patients and Devices, and then the Observations, each in the files' order."""
     twin_of = cache(register.twin_of)
     aliases = defaultdict[object, set[str]](set)
@@ -89,7 +89,7 @@ def locate(entries: Sequence[Entry], register: Register) -> list[Located]:
         }
         return tuple(sorted(known or ([twin_of(name)] if name else [])))
 
-    def located_observation(entry: Entry) -> Located:
+    def located_observation(entry: Entry) -> LocatedEntry:
         located = _located(entry, twins_of(entry), register)
         names = (entry.resource.subject or Subject()).identifiers
         known = {
@@ -98,10 +98,10 @@ def locate(entries: Sequence[Entry], register: Register) -> list[Located]:
             for twin_id in (*aliases.get(name, ()), *register.twins_with(name))
         }
         is_mixed = bool(known) and located.twin_id not in known
-        return Located(entry, located.name, "", _MIXED) if is_mixed else located
+        return LocatedEntry(entry, located.name, "", _MIXED) if is_mixed else located
 
     located = [
-        Located(
+        LocatedEntry(
             subject, subject.resource.name, twin_of(subject.resource.name), "", twins_of(subject)
         )
         for subject in subjects
@@ -110,17 +110,17 @@ def locate(entries: Sequence[Entry], register: Register) -> list[Located]:
     return [*located, *map(located_observation, observations)]
 
 
-def _located(entry: Entry, twin_ids: tuple[str, ...], register: Register) -> Located:
+def _located(entry: Entry, twin_ids: tuple[str, ...], register: Register) -> LocatedEntry:
     name = entry.resource.name
     subject = entry.resource.subject
     if subject is None and is_void(entry.resource.content):  # it may have lost its subject
         twin_ids = register.twins_with(name)
     if len(twin_ids) != 1:
         fault = _NO_SUBJECT if subject is None else _AMBIGUOUS if twin_ids else _UNKNOWN
-        return Located(entry, name, "", fault)
+        return LocatedEntry(entry, name, "", fault)
     if "#" in name:  # without an id, equal results of two patients are two results
         name += f"#{twin_ids[0]}"
-    return Located(entry, name, twin_ids[0], "", register.twins_with(name))
+    return LocatedEntry(entry, name, twin_ids[0], "", register.twins_with(name))
 
 
 class Filing:
@@ -138,7 +138,7 @@ class Filing:
         register: Register,
         dossiers: Mapping[str, Dossier],
         readers: tuple[str, ...],
-        located: Iterable[Located],
+        located: Iterable[LocatedEntry],
         withholding: Withholding,
     ) -> None:
         self._comparison = comparison
@@ -154,7 +154,7 @@ class Filing:
         self.filed: defaultdict[str, dict[str, Entry]] = defaultdict(dict)
         self.patients: dict[str, str] = {}
 
-    def add(self, located: Located) -> None:
+    def add(self, located: LocatedEntry) -> None:
         """Files one resource, and counts its fate."""
         entry, accounts = located.entry, self._comparison.accounts
         if cause := located.fault or self._withheld(located) or self._fault(located):
@@ -167,11 +167,11 @@ class Filing:
             listed = {Fate.MERGED: "repeated resources", Fate.LEFT_OUT: "older versions"}
             accounts.add(Item.ENTRIES, fate, 1, listed.get(fate, ""), entry.position)
 
-    def _refuse(self, located: Located, cause: str) -> Fate:
+    def _refuse(self, located: LocatedEntry, cause: str) -> Fate:
         self._comparison.refuse(located.entry.exact_position, cause, located.twin_id)
         return Fate.REFUSED
 
-    def _fault(self, located: Located) -> str:
+    def _fault(self, located: LocatedEntry) -> str:
         """Returns why a resource cannot even be compared, if so."""
         dossier = self._dossiers[located.twin_id]
         resource = located.entry.resource
@@ -193,7 +193,7 @@ class Filing:
         latest_us = self._comparison.compared_at_us + SAMPLE_LEAD_US_MAX
         return _FUTURE if any(result.time_us > latest_us for result in resource.results) else ""
 
-    def _withheld(self, located: Located) -> str:
+    def _withheld(self, located: LocatedEntry) -> str:
         """Returns why others may not get a resource. A subject's labels hold for its results."""
         entry = located.entry
         of_subject = self._subject_labels(located.twin_id)
@@ -209,7 +209,7 @@ class Filing:
     def _stored_subject_labels(self, twin_id: str) -> set[str]:
         return self._withholding.labels(self._dossiers[twin_id].subject_labels())
 
-    def _is_erased(self, located: Located, others: Iterable[Dossier]) -> bool:
+    def _is_erased(self, located: LocatedEntry, others: Iterable[Dossier]) -> bool:
         """Returns whether a resource is an erased patient's, and no other twin has to lose it."""
         dossier = self._dossiers[located.twin_id]
         name = located.name
@@ -222,7 +222,7 @@ class Filing:
         # If it has left and is nowhere, nothing can tell that this version is outdated.
         return dossier.is_erased or (_has_left(dossier, name) and not dossier.stored_of(name))
 
-    def _file(self, located: Located) -> Fate:
+    def _file(self, located: LocatedEntry) -> Fate:
         entry, name, twin_id = located[:3]
         twin_ids = [*dict.fromkeys([twin_id, *self._register.twins_with(name)])]
         history = sorted(
@@ -261,7 +261,7 @@ class Filing:
         version = Version(name, revision + 1, entry.resource, bundle_labels=entry.labels)
         self._dossiers[twin_id].add(version)
         self._bases(twin_id).update(filter(None, [entry.resource.twin_base]))
-        self._register.note(twin_id, _indexed(name, entry.resource))
+        self._register.note(twin_id, _names_to_index(name, entry.resource))
         if entry.resource.kind != OBSERVATION and len(located.others) == 1:
             self.patients[twin_id] = located.others[0]
         return Fate.CORRECTIONS if known else Fate.NEW
@@ -281,12 +281,12 @@ class Filing:
             if finding not in self._comparison.warnings:
                 self._comparison.warnings.append(finding)
 
-    def _relation(self, located: Located, known: Sequence[tuple[str, Resource]]) -> Relation:
+    def _relation(self, located: LocatedEntry, known: Sequence[tuple[str, Resource]]) -> Relation:
         """Compares a resource with its known versions, each of which comes after its twin."""
         versions = [version for _, version in known]
         last = self._last[located.name]
 
-        def relation_to_known(candidate: Located) -> Relation:
+        def relation_to_known(candidate: LocatedEntry) -> Relation:
             is_back = _has_left(self._dossiers[candidate.twin_id], candidate.name)
             latest_twin_id, latest = known[-1]
             has_moved = latest_twin_id != candidate.twin_id
@@ -310,7 +310,7 @@ class Filing:
             )
         return outcome
 
-    def _unwanted(self, located: Located, outcome: Relation) -> Fate | None:
+    def _unwanted(self, located: LocatedEntry, outcome: Relation) -> Fate | None:
         """Returns the fate of a version that is not taken, and notes its problem."""
         if outcome in (Relation.SAME, Relation.NEWER):
             return None
@@ -333,7 +333,7 @@ class Filing:
         versions = dossier.versions.get(name)
         return bool(versions and versions[-1].resource) and not dossier.has_lost(RESULTS)
 
-    def _hindrance(self, located: Located) -> str:
+    def _hindrance(self, located: LocatedEntry) -> str:
         """Returns why a resource's twin does not take it, if so."""
         resource, twin_id = located.entry.resource, located.twin_id
         if self._names_erased(located):
@@ -344,7 +344,7 @@ class Filing:
                 return _SERIES_ERASED
         return self.obstacle(twin_id, folder_of(resource.kind))
 
-    def _names_erased(self, located: Located) -> bool:
+    def _names_erased(self, located: LocatedEntry) -> bool:
         """Returns whether a resource newly names an erased patient, other than by a `link`."""
         resource, patients_of = located.entry.resource, self._register.patients_of
         named = patients_of(resource) - patients_of(replace(resource, mentions=resource.links))
@@ -390,7 +390,7 @@ def _has_left(dossier: Dossier, name: str) -> bool:
     return any(version.resource is None for version in dossier.versions.get(name, [])[-1:])
 
 
-def _indexed(name: str, resource: Resource) -> Iterable[str]:
+def _names_to_index(name: str, resource: Resource) -> Iterable[str]:
     """Returns the names by which a later import or erasure must find a resource's twin."""
     own = [name] if resource.kind == OBSERVATION and "#" not in name else []
     return [*own, *resource.aliases, *(MENTION + mention for mention in resource.mentions)]

@@ -13,10 +13,10 @@ from typing import Any, Final
 
 from twinledger.bulk.importing.comparison import Comparison
 from twinledger.bulk.importing.findings import private_cause_of
-from twinledger.bulk.importing.lookups import whole
+from twinledger.bulk.importing.format_planner import Client
+from twinledger.bulk.importing.lookups import as_complete_twin
 from twinledger.bulk.importing.samples.private import PrivatePlan, unseen_periods
 from twinledger.bulk.importing.staging import StagedSeries
-from twinledger.bulk.importing.standard import Client
 from twinledger.bulk.records import Fate, Item, Position, SampleRun
 from twinledger.client.private_series.privacy import Privacy
 from twinledger.client.reading.series.corrected_hours import sample_identity
@@ -120,16 +120,18 @@ def _count_excluded(comparison: Comparison, result: Result) -> None:
 class SeriesComparison:
     """Compares series with the ledger, and adds what differs to a comparison."""
 
-    def __init__(self, client: Client, comparison: Comparison, seconds: float | None) -> None:
+    def __init__(
+        self, client: Client, comparison: Comparison, timeout_seconds: float | None
+    ) -> None:
         self._client = client
         self._comparison = comparison
-        self._seconds = seconds
+        self._timeout_seconds = timeout_seconds
 
     async def compare(self, series: Mapping[str, Sequence[Series]], privacy: Privacy) -> None:
         """Plans the series of each twin."""
 
         async def read(twin_id: str) -> None:
-            twin = whole(self._comparison.existing.get(twin_id))
+            twin = as_complete_twin(self._comparison.existing.get(twin_id))
             bound = (
                 {private_series.name for private_series in twin.private_series} if twin else set()
             )
@@ -229,7 +231,7 @@ class SeriesComparison:
         """Gives the series their readers, and makes their new samples a part of the plan."""
         comparison, staging = self._comparison, self._comparison.staging
         comparison.corrections.reason = REASON
-        private = PrivatePlan(self._client.writer, comparison, self._seconds)
+        private = PrivatePlan(self._client.writer, comparison, self._timeout_seconds)
         await private.find(privacy)
         for series in staging.series.values():
             hours = [*staging.spool.staged(series.number, str(series))]
@@ -241,7 +243,7 @@ class SeriesComparison:
                 staging.spool.add_outgoing(series.number, hours)
                 comparison.new["samples"] += count
                 comparison.series_count += 1
-        state = await self._client.reads.consortium(self._seconds, allow_uncertified=False)
+        state = await self._client.reads.consortium(self._timeout_seconds, allow_uncertified=False)
         await private.conclude([member.name for member in state.consortium.members])
 
     def _refuse(self, position: Position, cause: str, detail: str, count: int) -> None:

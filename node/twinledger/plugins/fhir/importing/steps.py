@@ -9,10 +9,10 @@ from typing import Any, Final
 
 from twinledger.bulk.importing.comparison import Comparison, Write
 from twinledger.bulk.importing.delivery import Delivery
-from twinledger.bulk.importing.lookups import existing_twins, whole
+from twinledger.bulk.importing.format_planner import Client, FormatPlanner
+from twinledger.bulk.importing.lookups import as_complete_twin, existing_twins
 from twinledger.bulk.importing.plan import Choices, OnConflict
 from twinledger.bulk.importing.staging import Staging
-from twinledger.bulk.importing.standard import Client, Standard
 from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.content.opening import Opener
@@ -28,7 +28,7 @@ from twinledger.core.twins.content.rights import holders_of, member_of_reader
 from twinledger.core.twins.private.defaults import decode_private_models, private_models_key
 from twinledger.plugins.fhir.documents.reading import Entry
 from twinledger.plugins.fhir.documents.resources import OBSERVATION, summary
-from twinledger.plugins.fhir.importing.filing import Filing, Located, locate
+from twinledger.plugins.fhir.importing.filing import Filing, LocatedEntry, locate
 from twinledger.plugins.fhir.importing.series import Series, SeriesComparison, touched_series
 from twinledger.plugins.fhir.importing.updates import (
     Update,
@@ -64,14 +64,14 @@ _TURN: Final = 1_000
 """The number of resources after which the event loop gets a turn."""
 
 
-class FhirImport(Standard):
+class FhirImport(FormatPlanner):
     """Imports Patient, Device and Observation resources. Each comparison replaces the last."""
 
     _register: Register
     _withholding: Withholding
     _narratives: int
     """How many resources are stored without their narrative."""
-    _located: list[Located]
+    _located: list[LocatedEntry]
     _updates: dict[str, Update]
     _leftovers: dict[str, set[str]]
     """By twin, the Observations that have `Dossier.leftovers` there."""
@@ -177,7 +177,9 @@ class FhirImport(Standard):
         named = (self._register.patients_of(located.entry.resource) for located in self._located)
         every = twin_ids.union(*named)  # of these it only matters whether they are erased
         twins = await existing_twins(client.reads, every, every, lambda _: None)
-        dossiers = {twin_id: Dossier(twin_id, whole(twins.get(twin_id))) for twin_id in every}
+        dossiers = {
+            twin_id: Dossier(twin_id, as_complete_twin(twins.get(twin_id))) for twin_id in every
+        }
         await for_each(
             twin_ids & twins.keys(),
             lambda twin_id: dossiers[twin_id].read(
@@ -244,9 +246,10 @@ class FhirImport(Standard):
 
     async def send_before_samples(self, client: Client, delivery: Delivery) -> None:
         """Stores the files and values of several twins at a time."""
-        updates, seconds = self._updates, self.timeout_seconds
+        updates, timeout_seconds = self._updates, self.timeout_seconds
         await for_each(
-            updates, lambda twin_id: send_update(client, delivery, updates[twin_id], seconds)
+            updates,
+            lambda twin_id: send_update(client, delivery, updates[twin_id], timeout_seconds),
         )
 
     async def send_last(self, client: Client, delivery: Delivery) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from twinledger.bulk.importing.delivery import Delivery
-from twinledger.bulk.importing.standard import Client
+from twinledger.bulk.importing.format_planner import Client
 from twinledger.client import operations
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.staging import Source, Stager, Terms, value_sources
@@ -45,22 +45,22 @@ class Update(NamedTuple):
 
 
 async def send_register(
-    client: Client, delivery: Delivery, register: Register, seconds: float | None
+    client: Client, delivery: Delivery, register: Register, timeout_seconds: float | None
 ) -> None:
     """Stores a new key, and what the index has gained."""
     if member_of(client.writer.sender.signer().identity) != register.member:
         raise LedgerError(Code.BAD_REQUEST, "the plan has the pseudonyms of another member")
     if register.twin is None:
         creation = operations.create_twin(register.twin_id, model=KEY_LABEL)
-        delivery.note_recorded("twins", 1, [await client.writer.commit(creation, seconds)])
+        delivery.note_recorded("twins", 1, [await client.writer.commit(creation, timeout_seconds)])
     values = {KEY: register.key} if register.is_new else {}
     update = Update(register.twin_id, register.twin, values, [register.log], register.readers)
     if values or update.file_count:
-        await send_update(client, delivery, update, seconds)
+        await send_update(client, delivery, update, timeout_seconds)
 
 
 async def send_update(
-    client: Client, delivery: Delivery, update: Update, seconds: float | None
+    client: Client, delivery: Delivery, update: Update, timeout_seconds: float | None
 ) -> None:
     """Stores the values and then the files, so that a stored resource always has its values."""
     limits, twin_id = client.session.limits, update.twin_id
@@ -76,10 +76,12 @@ async def send_update(
     stager = Stager(client.writer, Opener(client.session))
     puts = list[Operation]()
     for readers, own in sources.items():
-        puts += await stager.stage(twin_id, own, Terms(readers, update.copies, None, None, seconds))
+        puts += await stager.stage(
+            twin_id, own, Terms(readers, update.copies, None, None, timeout_seconds)
+        )
     version = update.twin.version if update.twin else 1
     for transaction in _packed(puts, limits):
-        receipt = await _commit(client, twin_id, version, transaction, seconds)
+        receipt = await _commit(client, twin_id, version, transaction, timeout_seconds)
         version += len(transaction)
         files = sum(is_file(operation.put_content.path) for operation in transaction)
         delivery.note_recorded("files", files, [receipt])
@@ -92,18 +94,18 @@ async def destroy_leftovers(
     names: Collection[str],
     register: Register,
     copies: int,
-    seconds: float | None,
+    timeout_seconds: float | None,
 ) -> TransactionReceipt | None:
     """Destroys the `Dossier.leftovers` of the named Observations, and legends that only they had.
 
     It comes after the corrections, which need those versions to find their samples. The files go
     last, since they tell a repeated import what is left to do.
     """
-    await client.session.linearize(seconds)
-    twin = await client.reads.complete_twin(twin_id, seconds)
+    await client.session.linearize(timeout_seconds)
+    twin = await client.reads.complete_twin(twin_id, timeout_seconds)
     dossier = Dossier(twin_id, twin, [RESULTS])
     opener = Opener(client.session)
-    await dossier.read(client.session, opener.holders, seconds)
+    await dossier.read(client.session, opener.holders, timeout_seconds)
     if not (leftovers := dossier.leftovers(names, register.patients_of)):
         return None
     unused = {register.series_of(twin_id, measure) for measure in dossier.destroy(leftovers)}
@@ -116,12 +118,12 @@ async def destroy_leftovers(
     version = twin.version
     log = dossier.logs[RESULTS]
     for transaction in _packed(erasures, client.session.limits):
-        await _commit(client, twin_id, version, transaction, seconds)
+        await _commit(client, twin_id, version, transaction, timeout_seconds)
         version += len(transaction)
-    terms = Terms(log.readers, copies, None, None, seconds)
+    terms = Terms(log.readers, copies, None, None, timeout_seconds)
     changes = await Stager(client.writer, opener).stage(twin_id, [*log.sources()], terms)
     changes += (operations.erase_content(twin_id, path) for path in log.discarded)
-    return await _commit(client, twin_id, version, changes, seconds)
+    return await _commit(client, twin_id, version, changes, timeout_seconds)
 
 
 def _packed(changes: list[Operation], limits: Limits) -> Iterator[list[Operation]]:
@@ -132,13 +134,17 @@ def _packed(changes: list[Operation], limits: Limits) -> Iterator[list[Operation
 
 
 async def _commit(
-    client: Client, twin_id: str, version: int, changes: list[Operation], seconds: float | None
+    client: Client,
+    twin_id: str,
+    version: int,
+    changes: list[Operation],
+    timeout_seconds: float | None,
 ) -> TransactionReceipt:
     """Commits changes, if their twin still has a version."""
     ((_, first),) = changes[0].ListFields()
     first.expected_version = version
     try:
-        return await client.writer.commit_all(changes, seconds)
+        return await client.writer.commit_all(changes, timeout_seconds)
     except LedgerError as error:
         if error.code is not Code.VERSION_MISMATCH:
             raise

@@ -88,11 +88,11 @@ class Dossier:
         self.versions: defaultdict[str, list[Version]] = defaultdict(list)
         self.unreadable: list[str] = []
 
-    async def read(self, session: Session, holders: Holders, seconds: float | None) -> None:
+    async def read(self, session: Session, holders: Holders, timeout_seconds: float | None) -> None:
         """Reads the logs. Raises BAD_CONTENT, or why no holder answers."""
         for folder, log in self.logs.items():
             try:
-                lines = await log.read(session, holders, self.twin, seconds)
+                lines = await log.read(session, holders, self.twin, timeout_seconds)
                 versions = (Version.of(parsed(line.decode()), path) for path, line in lines)
                 for version in sorted(versions, key=lambda version: version.revision):
                     self.versions[version.name].append(version)

@@ -132,9 +132,11 @@ def retention_error(retention: str, remedy: str) -> LedgerError:
 def _reaches(twin: Twin, name: str, folder: str) -> bool:
     """Returns whether a name stands for anything that an import has put below a folder."""
 
-    def paths(top: str) -> set[str]:
-        series = {private_series.name for private_series in series_named(twin, top)}
-        return series | {record.path for record in records_named(twin, top) if not record.erased}
+    def paths(path_root: str) -> set[str]:
+        series = {private_series.name for private_series in series_named(twin, path_root)}
+        return series | {
+            record.path for record in records_named(twin, path_root) if not record.erased
+        }
 
     is_imported = bool(FHIR_TWIN_ID.fullmatch(twin.id) and parts_of(twin, folder))
     return is_imported and not paths(name).isdisjoint(paths(folder))

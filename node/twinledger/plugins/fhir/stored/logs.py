@@ -59,7 +59,7 @@ class Log:
     discarded: list[str] = field(default_factory=list)
 
     async def read(
-        self, session: Session, holders: Holders, twin: Twin | None, seconds: float | None
+        self, session: Session, holders: Holders, twin: Twin | None, timeout_seconds: float | None
     ) -> list[tuple[str, bytes]]:
         """Returns the lines of the files that are not erased, each after the path of its file.
 
@@ -71,7 +71,7 @@ class Log:
             members = frozenset(content.present_holders)
             if holders.own not in members:
                 raise LedgerError(Code.NOT_A_READER, str(content.reference))
-            download = Download(session, holders, content.reference, members, seconds)
+            download = Download(session, holders, content.reference, members, timeout_seconds)
             self.last = await _unpacked(download, content)
             self.readers = content.readers
             self.number = int(content.path.rpartition("/")[2][:4])

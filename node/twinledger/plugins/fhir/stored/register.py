@@ -58,16 +58,16 @@ class Register:
         self._added = defaultdict[str, list[str]](list)
 
     async def read(
-        self, session: Session, reads: Reads, opener: Opener, seconds: float | None
+        self, session: Session, reads: Reads, opener: Opener, timeout_seconds: float | None
     ) -> None:
         """Reads both, or raises if the key is there but cannot be used."""
         with suppress_codes(Code.TWIN_NOT_FOUND):
-            self.twin = await reads.complete_twin(self.twin_id, seconds)
+            self.twin = await reads.complete_twin(self.twin_id, timeout_seconds)
         if self.twin is None or (content := self._key_record(self.twin)) is None:
             return
         try:
-            key = (await opener.open_one(content.reference, frozenset(), seconds)).value
-            lines = await self.log.read(session, opener.holders, self.twin, seconds)
+            key = (await opener.open_one(content.reference, frozenset(), timeout_seconds)).value
+            lines = await self.log.read(session, opener.holders, self.twin, timeout_seconds)
         except LedgerError as error:
             raise self._unreadable() if error.code is Code.NOT_A_READER else error from None
         if not (isinstance(key, str) and _HEX.fullmatch(key)):

@@ -47,12 +47,12 @@ class Search:
         reads: Reads,
         opener: Opener,
         register: Register,
-        seconds: float | None,
+        timeout_seconds: float | None,
     ) -> None:
         self._writer = writer
         self._reads = reads
         self._opener = opener
-        self._seconds = seconds
+        self._timeout_seconds = timeout_seconds
         self._register = register
         self._remains = defaultdict[wording.Kind, set[tuple[str, str]]](set)
         """By kind, each twin with the name to erase there."""
@@ -96,23 +96,25 @@ class Search:
         """Returns whether a series has the number of a result that has moved away."""
         try:
             await self._read_register()
-            return series in await self._keeping(twin, await self._dossier(twin, [RESULTS]))
+            return series in await self._series_with_old_numbers(
+                twin, await self._dossier(twin, [RESULTS])
+            )
         except LedgerError:
             return False
 
     async def _read_register(self) -> Register:
         if self._register.twin is None:
             await self._register.read(
-                self._writer.session, self._reads, self._opener, self._seconds
+                self._writer.session, self._reads, self._opener, self._timeout_seconds
             )
         return self._register
 
     async def _twin(self, twin_id: str) -> Twin:
-        return await self._reads.complete_twin(twin_id, self._seconds)
+        return await self._reads.complete_twin(twin_id, self._timeout_seconds)
 
     async def _dossier(self, twin: Twin, folders: Sequence[str]) -> Dossier:
         dossier = Dossier(twin.id, twin, folders)
-        await dossier.read(self._writer.session, self._opener.holders, self._seconds)
+        await dossier.read(self._writer.session, self._opener.holders, self._timeout_seconds)
         if dossier.unreadable or twin.partial:
             self._unread.append(twin.id)
         return dossier
@@ -124,14 +126,16 @@ class Search:
             return
         measures = measures_of(version for name in names for version in own.stored_of(name))
         tests = {self._register.series_of(twin.id, measure) for measure in measures}
-        for series_name, is_by_import in (await self._keeping(twin, dossier)).items():
+        for series_name, is_by_import in (
+            await self._series_with_old_numbers(twin, dossier)
+        ).items():
             if is_by_import or series_name in tests:
                 erasure = operations.erase_series(twin.id, [series_name])
                 await self._note(wording.MOVED, twin, TOP + series_name, [erasure])
             else:  # it may be a sample that somebody recorded by hand
                 self._remains[wording.CORRECTED].add((twin.id, TOP + series_name))
 
-    async def _keeping(self, twin: Twin, dossier: Dossier) -> dict[str, bool]:
+    async def _series_with_old_numbers(self, twin: Twin, dossier: Dossier) -> dict[str, bool]:
         """Returns the series whose corrections have a number that no stored version has.
 
         With each comes whether an import made such a correction.
@@ -186,7 +190,9 @@ class Search:
                 dossier = await self._dossier(twin, folders)
                 await self._check_observations(twin, dossier, own.twin_id, names)
                 await self._check_details(twin, dossier, own.twin_id, names)
-                for series_name in await self._keeping(twin, dossier) if twin_id in others else ():
+                for series_name in (
+                    await self._series_with_old_numbers(twin, dossier) if twin_id in others else ()
+                ):
                     self._remains[wording.CORRECTED].add((twin_id, TOP + series_name))
 
     async def _unindexed(self, twin_id: str) -> set[str]:
@@ -277,7 +283,7 @@ class Search:
             record for record in records_named(device, f"reported/{DETAILS}") if not record.erased
         ):
             value = (
-                await self._opener.open_one(content.reference, frozenset(), self._seconds)
+                await self._opener.open_one(content.reference, frozenset(), self._timeout_seconds)
             ).value
             if isinstance(value, dict) and value.get("patient", patient_id) != patient_id:
                 return False
@@ -292,7 +298,7 @@ class Search:
 
     async def _may(self, erasures: list[Operation]) -> bool:
         try:
-            await self._writer.sender.simulate(erasures, self._seconds)
+            await self._writer.sender.simulate(erasures, self._timeout_seconds)
         except LedgerError:
             return False
         return True

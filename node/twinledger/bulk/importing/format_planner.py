@@ -12,7 +12,7 @@ from twinledger.bulk.importing.comparison import Comparison
 from twinledger.bulk.importing.delivery import Delivery
 from twinledger.bulk.importing.plan import Choices
 from twinledger.bulk.importing.staging import Staging
-from twinledger.bulk.records import StandardEntry
+from twinledger.bulk.records import FormatEntry
 from twinledger.client.connection.session import Session
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.verified_reads import Reads
@@ -27,7 +27,7 @@ class Client(NamedTuple):
     reads: Reads
 
 
-class Standard(ABC):
+class FormatPlanner(ABC):
     """The entries of one import. `stage` and `compare` run for each comparison, and write nothing.
 
     A plan may be run by another client than the one that made it, so each method gets its client.
@@ -37,7 +37,7 @@ class Standard(ABC):
     """The model that the user names for new twins."""
 
     def __init__(
-        self, entries: Sequence[StandardEntry], choices: Choices, timeout_seconds: float | None
+        self, entries: Sequence[FormatEntry], choices: Choices, timeout_seconds: float | None
     ) -> None:
         self.entries = entries
         self.choices = choices
