@@ -800,6 +800,8 @@ const (
 	ErrCertificateRefused Code = "CERTIFICATE_REFUSED"
 	// ErrMissingExtra: A part of twinledger that this needs is not installed.
 	ErrMissingExtra Code = "MISSING_EXTRA"
+	// ErrPluginFailed: A plug-in cannot be loaded.
+	ErrPluginFailed Code = "PLUGIN_FAILED"
 	// ErrPlatformUnsupported: This does not run on this operating system.
 	ErrPlatformUnsupported Code = "PLATFORM_UNSUPPORTED"
 	// ErrNoSuchNode: There is no such node.
@@ -839,7 +841,7 @@ var catalogue = []catalogueEntry{
 	{ErrTooManyAuthors, "The transaction has more authors than the consortium allows", "Let fewer identities sign; one for each member is enough.", false},
 	{ErrNoOperations, "The transaction has no operations", "Put at least one operation into it.", false},
 	{ErrTooManyOperations, "The transaction has more operations than the consortium allows", "Split it into several transactions.", false},
-	{ErrProtocolTooOld, "This needs a newer protocol version than the ledger has", "The members must first vote for it: `twinledger consortium propose protocol 2 --profile PROFILE`. A devnet's members vote at once with `twinledger devnet up --protocol 2 --detach --dir DEVNET`. But if it needs protocol 3: The members must first vote for it: `twinledger consortium propose protocol 3 --profile PROFILE`. A devnet's members vote at once with `twinledger devnet up --protocol 3 --detach --dir DEVNET`.", false},
+	{ErrProtocolTooOld, "This needs a newer protocol version than the ledger has", "The members must first vote for it: `twinledger consortium propose protocol 3 --profile PROFILE`. A devnet's members vote at once with `twinledger devnet up --protocol 3 --detach --dir DEVNET`.", false},
 	{ErrBadReason, "The reason is missing or too long", "Say why in at most 1,000 bytes. It stays on the ledger for ever.", false},
 	{ErrUnknownOperation, "The operation is of a kind that this ledger does not know", "Give each operation exactly one of the kinds that docs/formats lists.", false},
 	{ErrExecutionFault, "The transaction ran into an unexpected error and changed nothing", "Please report it with the transaction's id: every node's log says what went wrong, and where.", false},
@@ -1220,6 +1222,7 @@ var catalogue = []catalogueEntry{
 	{ErrCertificateMismatch, "The node's TLS certificate is not the expected one, so it may be another machine", "Check the address; if the node has a new certificate, get a fresh profile.", false},
 	{ErrCertificateRefused, "The other node does not accept this node's TLS certificate", "Record the certificate on the ledger; if that is done, wait until the other node has caught up.", false},
 	{ErrMissingExtra, "A part of twinledger that this needs is not installed", "Install it as the message says.", false},
+	{ErrPluginFailed, "A plug-in cannot be loaded", "Install its package again, or uninstall it. Until then its format or connector is missing. Without a format nothing is erased or unshared, since it may keep a copy.", false},
 	{ErrPlatformUnsupported, "This does not run on this operating system", "Use Linux, or the container image twinledger, which scripts/deploy/Dockerfile builds.", false},
 	{ErrNoSuchNode, "There is no such node", "Choose one that the message lists. `twinledger consortium show --profile PROFILE` lists all; one that came later needs a fresh profile.", false},
 	{ErrStillRunning, "Nodes of this devnet's ledger still run, in other folders", "If this folder is a copy, take down the original; otherwise end these processes.", false},

@@ -28,7 +28,7 @@ def to_frame(records: Iterable[Any]) -> Any:
     if isinstance(records, Samples):
         return records.to_frame()
     if not isinstance(records, Iterable):
-        detail = "to_frame takes a list; collect a stream with [each async for each in stream]"
+        detail = "to_frame takes a list; collect a stream with [item async for item in stream]"
         raise LedgerError(Code.BAD_REQUEST, detail)
     items = [*records]
     rows = [*map(_row, items)]

@@ -231,7 +231,7 @@ class RuleCache:
                     self._models[model_id] = {key: record.model for key, record in records.items()}
                 book.models |= self._models[model_id]
 
-    async def facts(self, book: "rulebook.Rulebook", twin: Twin) -> "rulebook.Standing":
+    async def facts(self, book: "rulebook.Rulebook", twin: Twin) -> "rulebook.TwinFacts":
         """Reads what a book needs to bind a twin: its model, and the rules that followed it."""
         followed = []
         if any(rule.definition.second.subtypes for rule in book.rules.values()):

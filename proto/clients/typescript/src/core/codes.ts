@@ -399,6 +399,7 @@ export type Code =
   | "CERTIFICATE_MISMATCH"
   | "CERTIFICATE_REFUSED"
   | "MISSING_EXTRA"
+  | "PLUGIN_FAILED"
   | "PLATFORM_UNSUPPORTED"
   | "NO_SUCH_NODE"
   | "STILL_RUNNING"
@@ -433,7 +434,7 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   TOO_MANY_AUTHORS: {"sentence": "The transaction has more authors than the consortium allows", "nextStep": "Let fewer identities sign; one for each member is enough."},
   NO_OPERATIONS: {"sentence": "The transaction has no operations", "nextStep": "Put at least one operation into it."},
   TOO_MANY_OPERATIONS: {"sentence": "The transaction has more operations than the consortium allows", "nextStep": "Split it into several transactions."},
-  PROTOCOL_TOO_OLD: {"sentence": "This needs a newer protocol version than the ledger has", "nextStep": "The members must first vote for it: `twinledger consortium propose protocol 2 --profile PROFILE`. A devnet's members vote at once with `twinledger devnet up --protocol 2 --detach --dir DEVNET`. But if it needs protocol 3: The members must first vote for it: `twinledger consortium propose protocol 3 --profile PROFILE`. A devnet's members vote at once with `twinledger devnet up --protocol 3 --detach --dir DEVNET`.", "specialCase": ["upgrade_agreed", "Wait for that block, or make the blocks up to it with `twinledger consortium activate --profile PROFILE`."]},
+  PROTOCOL_TOO_OLD: {"sentence": "This needs a newer protocol version than the ledger has", "nextStep": "The members must first vote for it: `twinledger consortium propose protocol 3 --profile PROFILE`. A devnet's members vote at once with `twinledger devnet up --protocol 3 --detach --dir DEVNET`.", "specialCase": ["upgrade_agreed", "Wait for that block, or make the blocks up to it with `twinledger consortium activate --profile PROFILE`."]},
   BAD_REASON: {"sentence": "The reason is missing or too long", "nextStep": "Say why in at most 1,000 bytes. It stays on the ledger for ever."},
   UNKNOWN_OPERATION: {"sentence": "The operation is of a kind that this ledger does not know", "nextStep": "Give each operation exactly one of the kinds that docs/formats lists."},
   EXECUTION_FAULT: {"sentence": "The transaction ran into an unexpected error and changed nothing", "nextStep": "Please report it with the transaction's id: every node's log says what went wrong, and where."},
@@ -581,7 +582,7 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   NO_CHANGE: {"sentence": "Nothing would change", "nextStep": "It is so already; compare with `twinledger consortium show --profile PROFILE`."},
   GROUND_MOVED: {"sentence": "The consortium has changed since the plan was made", "nextStep": "See what it is like now with `twinledger consortium show --profile PROFILE`, then propose the change again."},
   QUORUM_IMPOSSIBLE: {"sentence": "The change would leave too few nodes to keep the ledger going", "nextStep": "Bring back the nodes that it names, if any. Else keep more members, remove them one after the other, lower certificate_quorum (how many members must sign the ledger) if it was raised, or let a member whose node's signing key is disqualified register another one."},
-  PROTOCOL_NOT_LATER: {"sentence": "The protocol version is not newer, its starting block has passed, or another upgrade is pending", "nextStep": "Propose a higher version, starting at a block far enough ahead to leave time for the vote.", "specialCase": ["height_reached", "Propose it with a later height: `twinledger consortium propose protocol 2 --profile PROFILE`."]},
+  PROTOCOL_NOT_LATER: {"sentence": "The protocol version is not newer, its starting block has passed, or another upgrade is pending", "nextStep": "Propose a higher version, starting at a block far enough ahead to leave time for the vote.", "specialCase": ["height_reached", "Propose it with a later height: `twinledger consortium propose protocol 3 --profile PROFILE`."]},
   PROPOSAL_NOT_FOUND: {"sentence": "There is no such proposal", "nextStep": "List them with `twinledger consortium proposals --profile PROFILE`."},
   PROPOSAL_CLOSED: {"sentence": "The proposal was decided or withdrawn before", "nextStep": "Nothing is left to do; propose again if it should be decided again."},
   PROPOSAL_EXPIRED: {"sentence": "The time to vote on the proposal is over", "nextStep": "Propose it again, and vote within the consortium's proposal_lifetime_us."},
@@ -814,6 +815,7 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   CERTIFICATE_MISMATCH: {"sentence": "The node's TLS certificate is not the expected one, so it may be another machine", "nextStep": "Check the address; if the node has a new certificate, get a fresh profile."},
   CERTIFICATE_REFUSED: {"sentence": "The other node does not accept this node's TLS certificate", "nextStep": "Record the certificate on the ledger; if that is done, wait until the other node has caught up."},
   MISSING_EXTRA: {"sentence": "A part of twinledger that this needs is not installed", "nextStep": "Install it as the message says."},
+  PLUGIN_FAILED: {"sentence": "A plug-in cannot be loaded", "nextStep": "Install its package again, or uninstall it. Until then its format or connector is missing. Without a format nothing is erased or unshared, since it may keep a copy."},
   PLATFORM_UNSUPPORTED: {"sentence": "This does not run on this operating system", "nextStep": "Use Linux, or the container image twinledger, which scripts/deploy/Dockerfile builds."},
   NO_SUCH_NODE: {"sentence": "There is no such node", "nextStep": "Choose one that the message lists. `twinledger consortium show --profile PROFILE` lists all; one that came later needs a fresh profile."},
   STILL_RUNNING: {"sentence": "Nodes of this devnet's ledger still run, in other folders", "nextStep": "If this folder is a copy, take down the original; otherwise end these processes."},
