@@ -34,7 +34,7 @@ def read_recognized(path: Path, name: str, sheet: str | None = None) -> Iterator
 
     Raises:
         LedgerError: FILE_UNREADABLE or FILE_TOO_LARGE, also while the records are read;
-            FILE_AMBIGUOUS if several formats claim it.
+            FILE_AMBIGUOUS if several formats claim it; PLUGIN_FAILED for JSON that none claims.
     """
     file = SourceFile(path, name, sheet)
     claimants = [known for known in formats().loaded.values() if known.recognizes(file)]
@@ -48,6 +48,7 @@ def read_recognized(path: Path, name: str, sheet: str | None = None) -> Iterator
             step = "Remove the parts that are of the other format, or uninstall its plug-in."
             raise LedgerError(Code.FILE_AMBIGUOUS, detail, next_step=step)
         if file.is_json:
+            formats().complete()  # it may be of that format, and too private for an error to quote
             _, entry = next(file.entries([]), (None, None))
             raise LedgerError(Code.FILE_UNREADABLE, _unknown_json(name, entry))
     return None

@@ -69,3 +69,13 @@ def test_a_connectors_variables_are_not_the_nodes(monkeypatch):
     monkeypatch.setenv("TWINLEDGER_MQTT__KEY", "of a table of the node")
     assert list(setting_variables()) == ["TWINLEDGER_MQTT__KEY"]
     assert list(setting_variables(connector_prefix("mqtt"))) == ["TWINLEDGER_MQTT_BROKER__ADDRESS"]
+
+
+def test_no_error_quotes_a_file_whose_format_has_failed_to_load(tmp_path, monkeypatch):
+    without_fhir = loaded_with(monkeypatch, *OWN, foreign("fhir", "json:loads"))
+    monkeypatch.setattr("twinledger.bulk.recognition.formats", lambda: without_fhir)
+    (tmp_path / "p.json").write_text('{"resourceType": "Patient" "name": "Mustermann"}')
+    with pytest.raises(LedgerError) as refusal:
+        read_recognized(tmp_path / "p.json", "p.json")
+    assert refusal.value.code is Code.PLUGIN_FAILED
+    assert "Mustermann" not in refusal.value.message

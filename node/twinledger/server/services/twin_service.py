@@ -93,6 +93,9 @@ _DIRECTIONS: Final = {
     pb.DIRECTION_UPSTREAM: Direction.UPSTREAM,
 }
 
+_NOTICE_LOOKUPS_MAX: Final = 256
+"""Twins are numbered across the ledger, so the range of one segment may span all of them."""
+
 
 class _Position(NamedTuple):
     """A watcher's position: a block, and the last of its transactions that was already sent."""
@@ -368,13 +371,15 @@ def _concerns_watch(
     """Returns whether a segment could hold samples of a watched twin that the caller may see.
 
     Clients that read no private samples report each notice as a withheld update. So a watch of a
-    prefix gets none for the segments of other twins.
+    prefix gets none for the segments of other twins, as far as that is quick to find out.
     """
     if not may_concern(visibility, watcher, segment):
         return False
     if not watcher.prefix:
         return True
     first, last = (split_key(key).twin for key in key_range(segment.root))
+    if last - first >= _NOTICE_LOOKUPS_MAX:
+        return True
     for number in range(first, last + 1):
         twin_id = find_numbered_twin(visibility.state, number)
         if twin_id and watcher.wants(twin_id) and visibility.knows(twin_id):
