@@ -103,7 +103,7 @@ class Properties:
     def _storable_container(self, value: dict[str, Any] | list[Any], depth_left: int) -> Any:
         if not depth_left:
             raise _UnfitError(f"a value is nested over {self._limits.max_value_depth} levels deep")
-        if isinstance(value, list):  # it keeps its nulls, or the later items would move
+        if isinstance(value, list):  # it keeps its nulls, so that the later items do not move
             return [self._storable(item, depth_left - 1) for item in value]
         entries = {
             _whole_text(key): self._storable(item, depth_left - 1)

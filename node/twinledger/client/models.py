@@ -118,9 +118,9 @@ class Models:
         """
         models = await read_models(self._reads, documents, timeout_seconds)
         if dry_run:
-            every = [*chain(*await registrations(self._writer, models, timeout_seconds))]
-            warn(await self._writer.planner.consequences(every, timeout_seconds))
-            new = {operation.register_model.model.id for operation in every}
+            all_operations = [*chain(*await registrations(self._writer, models, timeout_seconds))]
+            warn(await self._writer.planner.consequences(all_operations, timeout_seconds))
+            new = {operation.register_model.model.id for operation in all_operations}
             return _added(models, new, [])
         receipts: list[TransactionReceipt] = []
         for repeats_left in reversed(range(len(models) + 1)):

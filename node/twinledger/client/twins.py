@@ -99,10 +99,10 @@ class Twins(TwinSeries):
         sources = staging.value_sources(operation.create_twin.changes, self._session.limits)
         stager = staging.Stager(self._writer, self._opener)
         subjects = await stager.readers(readers)
-        terms = staging.Terms(subjects, copies, None, observed_at, timeout_seconds)
+        options = staging.StagingOptions(subjects, copies, None, observed_at, timeout_seconds)
         empty = operations.create_twin(twin_id, model=model, observed_at=observed_at)
         await self._writer.commit(empty, timeout_seconds)
-        puts = await stager.stage(twin_id, sources, terms)
+        puts = await stager.stage(twin_id, sources, options)
         return await self._writer.commit_all(puts, timeout_seconds)
 
     async def update(
@@ -154,8 +154,10 @@ class Twins(TwinSeries):
         if unless_late:
             raise LedgerError(Code.BAD_REQUEST, "unless_late is not for private values")
         sources = staging.value_sources(operation.update_twin.changes, self._session.limits)
-        terms = staging.Terms(readers, copies, expected_version, observed_at, timeout_seconds)
-        puts = await staging.Stager(self._writer, self._opener).stage(twin_id, sources, terms)
+        options = staging.StagingOptions(
+            readers, copies, expected_version, observed_at, timeout_seconds
+        )
+        puts = await staging.Stager(self._writer, self._opener).stage(twin_id, sources, options)
         return await self._writer.commit_all(puts, timeout_seconds)
 
     async def relate(

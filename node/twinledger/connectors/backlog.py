@@ -48,7 +48,10 @@ class Backlog:
         self._line_id = 0
         """The line's last row. A later one could overtake a series that is not in its turn."""
         self._oldest = Counter[str]()
-        """How many of the oldest rows each subject has. They all go, or a loud one would starve."""
+        """How many of the oldest rows each subject has.
+
+        They all go. Otherwise a loud one would starve.
+        """
         self._line = deque[list[str]]()
         """The turns to come. Each has subjects of one twin."""
         self._taken: list[list[str]] = []

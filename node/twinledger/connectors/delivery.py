@@ -130,7 +130,7 @@ class Delivery(RowCourier):
     async def _send_private(self, privacy: Privacy, rows: list[Row]) -> None:
         """Sends rows with the same readers. A refusal costs no block, so it pauses nothing."""
         courier = self._private_rows().courier(privacy)
-        courier.left()
+        courier.take_remaining()
         courier.refused.clear()
         try:
             await courier.read_terms(by_twin({(row.twin, row.name) for row in rows}))
@@ -142,7 +142,7 @@ class Delivery(RowCourier):
         rows = await self._fit_rows(await self._private_rows().without_gone(rows, courier.terms))
         rows = await self._without_invalid(rows, self._writer.session.limits, self._ledger.now_us)
         courier.runs = [*map(run_of, by_subject(rows).values())]
-        await courier.check()
+        await courier.prepare()
         await self._send_parcels(courier)
         refused: dict[object, tuple[list[Row], LedgerError]] = {}
         for run, reason in courier.refused:

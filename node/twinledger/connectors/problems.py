@@ -13,7 +13,7 @@ from twinledger.core.ledger.untrusted import legible_quote, printable
 PROBLEMS_MAX: Final = 200
 """How many open problems have a subject of their own. Further ones share one for each code."""
 _OF_ANY_CODE: Final = 3
-"""So many of each code have their own all the same, or invented twins would hide an outage."""
+"""So many of each code have their own all the same, so that invented twins hide no outage."""
 OTHERS: Final = "further subjects"
 _SUBJECT_LENGTH_MAX: Final = 300
 _MESSAGE_LENGTH_MAX: Final = 1000

@@ -179,7 +179,7 @@ class UnusableTable:
         """Deletes the messages that may hold a sample in `gone`, and returns how many.
 
         An erased period can reach into the future. So it takes the messages of unknown series only
-        once, or one erasure would keep the outbox from holding any.
+        once. Otherwise one erasure would keep the outbox from holding any.
 
         Args:
             gone: The erased and expired periods of private series.

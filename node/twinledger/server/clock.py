@@ -116,8 +116,10 @@ class Clock:
     def reached_us(self, nodes: int) -> int:
         """Returns a time that most clocks of `nodes` nodes have reached; 0 if unknown."""
         timer_us = self.timer_us()
-        every = sorted((*self._others.values(), self.machine_us() - timer_us), reverse=True)
-        return timer_us + every[nodes // 2] + self.skipped_us if nodes // 2 < len(every) else 0
+        clocks_us = sorted((*self._others.values(), self.machine_us() - timer_us), reverse=True)
+        return (
+            timer_us + clocks_us[nodes // 2] + self.skipped_us if nodes // 2 < len(clocks_us) else 0
+        )
 
     def block_time_us(self, others: Collection[NodeId], needed: int, lead_us: int) -> int | None:
         """Returns the time for a new block: of two middle clocks, the one that is behind.
@@ -145,8 +147,8 @@ class Clock:
         return min(max(own, low), high)
 
     def _middle(self, own: int) -> tuple[int, int]:
-        every = sorted((*self._others.values(), own))
-        return every[(len(every) - 1) // 2], every[len(every) // 2]
+        clocks_us = sorted((*self._others.values(), own))
+        return clocks_us[(len(clocks_us) - 1) // 2], clocks_us[len(clocks_us) // 2]
 
     def machine_ahead_us(self) -> int:
         """Returns how far this machine's clock is ahead of the agreed time."""
@@ -174,9 +176,9 @@ class Clock:
     def is_confirmed(self) -> bool:
         """Returns whether most clocks are close to the agreed time."""
         own = self.machine_us() - self.timer_us()
-        every = (own, *self._others.values())
+        clocks_us = (own, *self._others.values())
         now = self._median(own)
-        return 2 * sum(abs(time_us - now) <= WRONG_US for time_us in every) > len(every) > 1
+        return 2 * sum(abs(time_us - now) <= WRONG_US for time_us in clocks_us) > len(clocks_us) > 1
 
     def signal(self, node: NodeId) -> ClockSignal:
         """Returns the signal to send to a node now."""

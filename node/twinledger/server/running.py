@@ -208,7 +208,8 @@ class RunningNode:
                     self.components.diallings_changed()
             except LedgerError as error:
                 logger.warning("a transport key is unusable", extra={"reason": error.summary})
-            # Only after reading the keys, or the ports would need a second new server for them.
+            # Only after reading the keys. Otherwise the ports would need a second new server for
+            # them.
             if changed:
                 self.ports.credentials_changed()
 

@@ -2,8 +2,8 @@
 
 The ledger may order transactions that are in flight together in any way. So a phase ends before the
 next begins, and a transaction waits for those that add to the same hour of a series, whose digest
-depends on the order. On a ledger with rules it waits for all of the same twin, or they would take
-the samples that it overtook as late.
+depends on the order. On a ledger with rules it waits for all of the same twin. Otherwise they would
+take the samples that it overtook as late.
 """
 
 import asyncio
@@ -249,7 +249,7 @@ class Delivery(Courier):
                 else:
                     courier.runs.append(run)
             await courier.read_terms(write_terms.by_twin({run[:2] for run in courier.runs}))
-            await courier.check()
+            await courier.prepare()
             await courier.deliver(self._commit_segment)
             for run, error in courier.refused:
                 self._leave_out_run(run, cause_of(error), error.detail)

@@ -20,7 +20,7 @@ from twinledger.bulk.importing.lookups import as_complete_twin
 from twinledger.bulk.importing.plan import Choices
 from twinledger.bulk.records import PrivateEntry
 from twinledger.client.content.opening import Opener
-from twinledger.client.content.staging import Source, Stager, Terms
+from twinledger.client.content.staging import Source, Stager, StagingOptions
 from twinledger.client.reading.best_effort import abbreviated_list
 from twinledger.client.reading.twin_lists import for_each
 from twinledger.client.records.twins import Twin
@@ -171,8 +171,8 @@ async def send_private_content(
             with _open(entry) as file:
                 size = file.seek(0, io.SEEK_END)
                 source = Source(entry.path, file, size, entry.media_type, entry.name)
-                terms = Terms(readers, choices.copies, None, None, timeout_seconds)
-                puts = await stager.stage(twin_id, [source], terms)
+                options = StagingOptions(readers, choices.copies, None, None, timeout_seconds)
+                puts = await stager.stage(twin_id, [source], options)
             receipt = await client.writer.commit_all(puts, timeout_seconds)
             delivery.note_recorded(_kind(entry), 1, [receipt])
 

@@ -86,7 +86,7 @@ class Readings:
         """
         if on_conflict not in ("stop", "skip", "write"):
             raise LedgerError(Code.BAD_REQUEST, "on_conflict must be stop, skip or write")
-        terms = recording.Terms(
+        options = recording.RecordingOptions(
             Privacy.of(readers, keep, copies),
             dry_run=dry_run,
             for_approval=for_approval,
@@ -98,7 +98,7 @@ class Readings:
         file = await sample_types.fitted_file(
             self._writer, twin_id, series, source, force=force, refuses_codes=not as_number
         )
-        steps = recording.SeriesRecording(self._writer, self._twins, twin_id, series, terms)
+        steps = recording.SeriesRecording(self._writer, self._twins, twin_id, series, options)
         with consenting(public, allow_commands, ignore_rules):
             return await steps.of_file(source, file)
 
@@ -122,12 +122,12 @@ class Readings:
 
         The text is read as `Twins.parse` reads it, unless `as_text` or `as_number` decides.
         """
-        terms = recording.Terms(
+        options = recording.RecordingOptions(
             Privacy.of(readers, keep, copies), dry_run=dry_run, for_approval=for_approval
         )
         parser = Parser(self._writer, twin_id)
         value = await parser.sample(series, text, as_text=as_text, as_number=as_number)
-        steps = recording.SeriesRecording(self._writer, self._twins, twin_id, series, terms)
+        steps = recording.SeriesRecording(self._writer, self._twins, twin_id, series, options)
         with consenting(public, ignore_rules=ignore_rules):
             return await steps.of_sample(Samples([time.time_ns() // 1000], [value]))
 

@@ -31,7 +31,7 @@ from twinledger.core.twins.series.corrections import SampleChange
 
 
 @frozen
-class Terms:
+class RecordingOptions:
     """The arguments of `Readings.record_file` that say how samples are sent."""
 
     privacy: Privacy
@@ -63,28 +63,28 @@ class SeriesRecording:
     """One call that records samples of one series."""
 
     def __init__(
-        self, writer: Writer, twins: Twins, twin_id: str, series: str, terms: Terms
+        self, writer: Writer, twins: Twins, twin_id: str, series: str, options: RecordingOptions
     ) -> None:
         self._writer, self._twins = writer, twins
         self._twin_id = twin_id
         self._series = series
-        self._terms = terms
+        self._options = options
         self._corrector = SeriesCorrector(
-            writer.session, writer, writer.reads, twin_id, series, terms.correction_reason
+            writer.session, writer, writer.reads, twin_id, series, options.correction_reason
         )
 
     async def of_sample(self, samples: Samples) -> RecordedSeries:
         """Records a sample without comparing it with the series."""
-        terms = self._terms
-        if write := await self._private_write(terms.privacy):
+        options = self._options
+        if write := await self._private_write(options.privacy):
             readers = await self._readership(write, samples)
             return RecordedSeries(
-                samples, [] if terms.dry_run else await write.send(), private=readers
+                samples, [] if options.dry_run else await write.send(), private=readers
             )
         operation = operations.record(self._twin_id, {self._series: samples})
-        if terms.for_approval:
+        if options.for_approval:
             return RecordedSeries(samples, operations=[operation])
-        if terms.dry_run:
+        if options.dry_run:
             return RecordedSeries(
                 samples, simulation=await self._writer.simulate([operation], None)
             )
@@ -93,14 +93,14 @@ class SeriesRecording:
     async def of_file(self, source: SampleSource, file: SampleFile) -> RecordedSeries:
         """Records the samples of a file that the series lacks. `file` is how `source` is read."""
         self._check_not_ahead(file)
-        privacy = self._terms.privacy
+        privacy = self._options.privacy
         if any(reading.is_private for reading in (file, *source.readings())):
             privacy = _of_export(privacy)
         write = await self._private_write(privacy)
         lacking = await self._find_missing(source, file)
         if write:
             return await self._record_private(write, lacking)
-        if self._terms.for_approval:
+        if self._options.for_approval:
             return replace(lacking.result, operations=await self._for_approval(lacking))
         return await self._record_public(source, lacking)
 
@@ -119,22 +119,22 @@ class SeriesRecording:
         write = await PrivateWrite.of(
             self._writer, self._twin_id, self._series, privacy, may_begin=True
         )
-        if write and self._terms.for_approval:
+        if write and self._options.for_approval:
             raise not_approvable("it would hold samples of a private series")
         return write
 
     async def _find_missing(self, source: SampleSource, file: SampleFile) -> _MissingSamples:
         """Compares a file with the series. Raises IMPORT_CONFLICT, except in a dry run."""
-        terms = self._terms
+        options = self._options
         known = Samples()
         former = FormerSamples()
-        if not terms.force:
+        if not options.force:
             # An interrupted import may have used another node.
             await self._writer.session.linearize(None)
             known, former = await recorded_before(self._twins, self._twin_id, self._series, file)
         file = with_recorded_words(file, source, known)
-        corrects = bool(terms.correction_reason)
-        may_undo = corrects and terms.on_conflict == "write"
+        corrects = bool(options.correction_reason)
+        may_undo = corrects and options.on_conflict == "write"
         indexes, changes, conflicts = compare_with_series(
             file, known, former, corrects=corrects, may_undo=may_undo
         )
@@ -144,13 +144,13 @@ class SeriesRecording:
                 index: text for index, text in conflicts.items() if file.times_us[index] in taken_us
             }
         refusal, left_out = None, 0
-        if conflicts and (may_undo or terms.on_conflict == "stop"):
+        if conflicts and (may_undo or options.on_conflict == "stop"):
             refusal = conflict_error(file, conflicts)
             if may_undo:
                 refusal.detail += ". --correct never adds a second sample, so remove such lines"
-            if not terms.dry_run:
+            if not options.dry_run:
                 raise refusal
-        if terms.on_conflict == "skip":
+        if options.on_conflict == "skip":
             indexes = [index for index in indexes if index not in conflicts]
             left_out = len(conflicts)
         result = RecordedSeries(
@@ -179,18 +179,18 @@ class SeriesRecording:
     async def _record_public(
         self, source: SampleSource, lacking: _MissingSamples
     ) -> RecordedSeries:
-        terms = self._terms
+        options = self._options
         file = lacking.file
         samples = lacking.result.samples
-        if samples and (lacking.changes or terms.dry_run):
+        if samples and (lacking.changes or options.dry_run):
             await self._check_whole(samples, lacking.changes)
         result = replace(lacking.result, corrected=await self._correct(lacking.changes))
-        if terms.dry_run and samples:
-            simulation = await self._simulate(samples[:1] if terms.one_by_one else samples)
+        if options.dry_run and samples:
+            simulation = await self._simulate(samples[:1] if options.one_by_one else samples)
             return replace(result, simulation=simulation)
         try:
             receipts = await self._twins.record(
-                self._twin_id, {self._series: samples}, one_by_one=terms.one_by_one
+                self._twin_id, {self._series: samples}, one_by_one=options.one_by_one
             )
         except RecordingError as error:
             if error.code is Code.OLD_SAMPLES_WOULD_COMMAND:
@@ -199,11 +199,11 @@ class SeriesRecording:
             left_us = [time_us for part in parts for time_us in part.samples.times_us]
             is_refused = error.code is Code.MODEL_VIOLATION and len(left_us) == len(file.lines)
             plain = source.plain
-            if is_refused and terms.force and plain and plain.words and not file.words:
+            if is_refused and options.force and plain and plain.words and not file.words:
                 # Whoever may not read the twin learns only now that its model may want texts.
                 with suppress_codes(Code.MODEL_VIOLATION):
                     return await self.of_file(source, plain)
-            error.detail += _account(error, lacking, left_us)
+            error.detail += _progress_message(error, lacking, left_us)
             raise
         return replace(result, receipts=receipts)
 
@@ -219,7 +219,7 @@ class SeriesRecording:
         readers = await self._readership(write, samples)
         corrected = await self._correct(lacking.changes)
         try:
-            receipts = await write.send() if samples and not self._terms.dry_run else []
+            receipts = await write.send() if samples and not self._options.dry_run else []
         except LedgerError as error:
             if error.code is Code.OUTCOME_UNKNOWN:
                 error.detail += ". Wait until that transaction is in a block or has expired"
@@ -233,14 +233,14 @@ class SeriesRecording:
         if not samples:
             write.skip()
             return []
-        bindings = (await write.check(samples, dry_run=self._terms.dry_run)).bindings
+        bindings = (await write.check(samples, dry_run=self._options.dry_run)).bindings
         readers = (Readership(binding.standing_readers, binding.keep_days) for binding in bindings)
         return [*dict.fromkeys(readers)]
 
     async def _correct(self, changes: Sequence[SampleChange]) -> Corrected | None:
         if not changes:
             return None
-        return await self._corrector.run(map(Wanted, changes), dry_run=self._terms.dry_run)
+        return await self._corrector.run(map(Wanted, changes), dry_run=self._options.dry_run)
 
     async def _check_whole(
         self, samples: Samples, changes: Sequence[SampleChange]
@@ -248,17 +248,17 @@ class SeriesRecording:
         """Takes all of a file through the rules, and returns the transactions of its samples."""
         session = self._writer.session
         twin_id = self._twin_id
-        terms = self._terms
+        options = self._options
         ordered = await in_order_for_rules(session, twin_id, {self._series: samples}, None)
-        parts = readings(ordered) if terms.one_by_one else [ordered]
+        parts = readings(ordered) if options.one_by_one else [ordered]
         loads = [load for part in parts for load in pack({twin_id: part}, session.limits)]
         transactions = [operations_of(load) for load in loads]
         corrections = [
-            [operations.correct_samples(twin_id, self._series, [change], terms.correction_reason)]
+            [operations.correct_samples(twin_id, self._series, [change], options.correction_reason)]
             for change in changes
         ]
         history = self._writer.planner.history
-        await history.check([*corrections, *transactions], None, dry_run=terms.dry_run)
+        await history.check([*corrections, *transactions], None, dry_run=options.dry_run)
         return transactions
 
     async def _simulate(self, samples: Samples) -> Simulation:
@@ -283,7 +283,9 @@ def _of_export(privacy: Privacy) -> Privacy:
     return privacy.enforced
 
 
-def _account(error: RecordingError, lacking: _MissingSamples, left_us: Sequence[int]) -> str:
+def _progress_message(
+    error: RecordingError, lacking: _MissingSamples, left_us: Sequence[int]
+) -> str:
     """Returns the sentences that say which lines are recorded, given the times of the others."""
     file, indexes = lacking.file, lacking.indexes
     # Samples are sorted by time for a rule of the second edition.

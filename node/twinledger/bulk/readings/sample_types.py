@@ -31,7 +31,7 @@ async def fitted_file(
 ) -> SampleFile:
     """Returns the samples of a file as a series takes them.
 
-    This is not left to the plan, or a repeated import would not know its samples again.
+    This is not left to the plan. Otherwise a repeated import would not know its samples again.
     With `force`, a writer who may not read the twin records the numbers as they are written.
     With `refuses_codes`, a value such as 0071 is a number only if a model or the file shows that.
     """

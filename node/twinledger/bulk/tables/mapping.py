@@ -167,7 +167,7 @@ class TableMapping:
     def merged(self, other: "TableMapping") -> "TableMapping":
         """Returns this mapping with the options that `other` gives in place of its own.
 
-        Renames of sensors alone are added, or the columns would lose their saved names.
+        Renames of sensors alone are added. Otherwise the columns would lose their saved names.
         """
         if not other.without_sensor_renames().rename:
             earlier = (rename for rename in self.rename if rename not in other.rename)

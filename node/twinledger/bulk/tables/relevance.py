@@ -48,8 +48,10 @@ def is_log(rows: Iterable[Sequence[str]]) -> bool:
         forms = Shape((0, row)).forms
         times = [i for i, form in enumerate(forms) if form in (TIME, NUMERIC_TIME)]
         if times and row[1:] and (NUMBER in forms or TIME_OF_DAY in forms or ":" in row[times[0]]):
-            leading += times[0] == 0
-            inner += times[0] > 0 and len(times) == 1
+            if times[0] == 0:
+                leading += 1
+            elif times[0] > 0 and len(times) == 1:
+                inner += 1
     return 2 * leading >= count > 0 or leading + inner >= _ROWS_OF_DATA
 
 

@@ -116,7 +116,7 @@ class ValueReader:
         cells: Callable[[], Iterable[tuple[Hashable, Sequence[int], Sequence[Any]]]],
         subject_of: Callable[[Any], Subject],
     ) -> None:
-        """Takes `cells`, which reads all cells from the start: a key, lines and cells at a time."""
+        """`cells` reads all cells from the start: a key, lines and cells at a time."""
         if mapping.decimal is not None and mapping.decimal not in _MARKS:
             detail = f"--decimal takes point or comma, not {quoted(mapping.decimal)}"
             raise LedgerError(Code.BAD_REQUEST, detail)

@@ -141,7 +141,8 @@ def add(
             f"the key stays in {out}, as it may be admitted now or later; to try again, pass its"
             f" public key {created.public_key.hex()} as --public-key"
         )
-        advice += f" and {proof.hex()} as --key-proof" if role == "admin" else ""
+        if role == "admin":
+            advice += f" and {proof.hex()} as --key-proof"
         receipt = submit_new_key(connection.run, work, delete=out.unlink, advice=advice)
         key_lines = [f"Its key is {source.describe(out)}."]
     else:

@@ -128,8 +128,9 @@ def _withdraw_labels(
 ) -> Answer:
     async def read(ledger: Ledger) -> bought.StoredChoice:
         await bought.require_admin(ledger)
-        for twin_id in () if undo else twin_ids:
-            await ledger.twins.get(twin_id)
+        if not undo:
+            for twin_id in twin_ids:
+                await ledger.twins.get(twin_id)
         return await bought.read_choice(ledger)
 
     stored = connection.run_up_to_date(read)

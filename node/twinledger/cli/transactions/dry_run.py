@@ -79,8 +79,10 @@ class _Trial:
             if refusal.code in RETRYABLE:  # that says nothing about the line
                 raise
             error = refusal
-        self.done += error is None
-        self.failed += error is not None
+        if error is None:
+            self.done += 1
+        else:
+            self.failed += 1
         warnings = read_warnings(line.operations)
         self._warned.update(warnings)
         record = {

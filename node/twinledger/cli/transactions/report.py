@@ -76,11 +76,11 @@ class Report:
             if kind is KeyboardInterrupt or not is_whole:
                 cause = "Interrupted." if kind is KeyboardInterrupt else "Stopped."
                 cut = "" if is_whole else " The output is incomplete."
-                click.echo(f"{cause} {self._account()}{cut}", err=True)
+                click.echo(f"{cause} {self._progress_message()}{cut}", err=True)
         if self.output_error and kind is None:
             raise self.output_error
 
-    def _account(self) -> str:
+    def _progress_message(self) -> str:
         """Returns the last line that was sent, the counts, and the first unknown line."""
         if not self._sent:
             return "Nothing was sent."

@@ -100,7 +100,10 @@ def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
 def value_argument[Command: Callable[..., Any]](
     name: str, default: str | None = None
 ) -> Callable[[Command], Command]:
-    """Adds a last argument VALUE. Its command needs NEGATIVE_VALUES, or -4.5 would be an option."""
+    """Adds a last argument VALUE.
+
+    Its command needs NEGATIVE_VALUES. Otherwise -4.5 would be an option.
+    """
 
     def check(ctx: click.Context, _parameter: click.Parameter, text: str | None) -> str | None:
         if text is not None and text.startswith("-") and isinstance(read_sample(text), str):

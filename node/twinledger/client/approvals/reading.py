@@ -93,13 +93,13 @@ class ApprovalReads:
         page = await node.consortium.ListApprovals(question, timeout=seconds)
         numbers = [listed_approval.number for listed_approval in page.approvals]
         height = page.height
-        bound = question.before_number or 2**64
+        end_number = question.before_number or 2**64
         next_number = page.next_before_number
         if numbers != sorted(
-            {number for number in numbers if next_number <= number < bound}, reverse=True
+            {number for number in numbers if next_number <= number < end_number}, reverse=True
         ):
             raise _unproven("its approvals are out of order")
-        if next_number >= bound:
+        if next_number >= end_number:
             raise _unproven("its pages do not advance")
         if self._light and (numbers or next_number):
             keys = [COUNT_KEY, *map(approval_key, numbers)]

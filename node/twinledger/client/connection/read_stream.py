@@ -88,7 +88,8 @@ class ReadStream[Request, Answer]:
                 self._close_when_idle()
             await call.write(request)
             response = await call.read()
-            answer = cast("Answer", response) if isinstance(response, Message) else None  # or EOF
+            # A response that is no message is the end of the stream.
+            answer = cast("Answer", response) if isinstance(response, Message) else None
         except grpc.aio.AioRpcError, grpc.aio.BaseError, asyncio.InvalidStateError:
             end_if_cancelled()
         finally:

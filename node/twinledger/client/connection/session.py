@@ -44,7 +44,7 @@ class SeenHeight:
     it.
 
     A read waits for the height at its start, or for less if that height is dropped meanwhile. It
-    must not wait for more, or a client that keeps writing would never finish a read.
+    must not wait for more. Otherwise a client that keeps writing would never finish a read.
 
     Attributes:
         height: That height.

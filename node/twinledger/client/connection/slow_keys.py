@@ -61,7 +61,8 @@ class LateCall:
                 self._call.set_result(start(token.result()))
             except Exception as error:  # noqa: BLE001 - it is raised by `started`
                 self._call.set_exception(error)
-                self._call.exception()  # or a call that nobody awaits any more would be logged
+                # Retrieve the exception, so that asyncio does not log a call that nobody awaits.
+                self._call.exception()
 
     async def started(self) -> Any:
         """Returns the call itself."""

@@ -145,11 +145,11 @@ class Contents:
         is sent, and the operations are only good for `Ledger.simulate`.
         """
         update = operations.update_twin(twin_id, set=set, desired=desired).update_twin
-        terms = staging.Terms(
+        options = staging.StagingOptions(
             readers, copies, expected_version, observed_at, timeout_seconds, dry_run
         )
         sources = staging.value_sources(update.changes, self._session.limits)
-        return await staging.Stager(self._writer, self._opener).stage(twin_id, sources, terms)
+        return await staging.Stager(self._writer, self._opener).stage(twin_id, sources, options)
 
     async def get(
         self,
@@ -192,7 +192,7 @@ class Contents:
         `media_type` is guessed by default. `progress` is called in the event loop after each chunk.
         With a `resume_folder`, which only you may use, a later call continues an unfinished upload.
         """
-        terms = staging.Terms(
+        options = staging.StagingOptions(
             readers,
             copies,
             expected_version,
@@ -202,7 +202,7 @@ class Contents:
             resume_folder=resume_folder,
         )
         with staging.file_source(source, name, media_type) as file:
-            puts = await staging.Stager(self._writer, self._opener).stage(twin_id, [file], terms)
+            puts = await staging.Stager(self._writer, self._opener).stage(twin_id, [file], options)
         return await self._writer.commit_all(puts, timeout_seconds)
 
     async def stage_file(
@@ -222,7 +222,7 @@ class Contents:
         timeout_seconds: Seconds | None = None,
     ) -> Operation:
         """Does what `attach` does before its transaction, and returns the operation, as `stage`."""
-        terms = staging.Terms(
+        options = staging.StagingOptions(
             readers,
             copies,
             expected_version,
@@ -233,7 +233,9 @@ class Contents:
             resume_folder,
         )
         with staging.file_source(source, name, media_type) as file:
-            (put,) = await staging.Stager(self._writer, self._opener).stage(twin_id, [file], terms)
+            (put,) = await staging.Stager(self._writer, self._opener).stage(
+                twin_id, [file], options
+            )
         return put
 
     async def files(
@@ -625,9 +627,9 @@ async def prepare_share(
     readers = frozenset(readers)
     transactions = selection.share_transactions(readers, days, makes_private=make_private)
     if share_exposure.needs_share_check(twin_id):
-        terms = guards.Sharing(readers, days, frozenset(share_labels), share_narratives)
+        sharing = guards.Sharing(readers, days, frozenset(share_labels), share_narratives)
         for guard in guards.all_guards():
-            await guard.check_sharing(_change(contents, selection, name, timeout_seconds), terms)
+            await guard.check_sharing(_change(contents, selection, name, timeout_seconds), sharing)
         first = transactions[0][0]
         if first.HasField("share_content"):
             # More documents may arrive after the check, as while the share waits for approval.

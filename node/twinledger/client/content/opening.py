@@ -67,8 +67,8 @@ class Opener:
 
     def note(self, twin: Twin) -> None:
         """Remembers which of a twin's properties are private."""
-        every = [content.path for content in twin.contents]
-        self.private.note(twin.id, private_paths_of(twin, self.holders.own), instead_of=every)
+        all_paths = [content.path for content in twin.contents]
+        self.private.note(twin.id, private_paths_of(twin, self.holders.own), instead_of=all_paths)
 
     async def twin(self, twin: Twin, timeout_seconds: float | None, *, is_past: bool) -> Twin:
         """Returns a twin with its private values. One without any costs no call."""

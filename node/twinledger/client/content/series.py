@@ -59,19 +59,19 @@ class NamedSeries:
         self.records: dict[str, PrivateSeries] = {
             private_series.name: private_series for private_series in series_named(twin, name)
         }
-        every = [
+        named_bindings = [
             (record.name, series_binding)
             for record in self.records.values()
             for series_binding in record.bindings
         ]
         self.owner: str = (
             member
-            if any(series_binding.owner == member for _, series_binding in every)
+            if any(series_binding.owner == member for _, series_binding in named_bindings)
             else twin.owner
         )
         self.periods: dict[str, list[SeriesBinding]] = {}
         self._of_others: list[SeriesBinding] = []
-        for series, binding in every:
+        for series, binding in named_bindings:
             if not binding.erased:
                 is_reached = binding.owner == self.owner
                 (self.periods.setdefault(series, []) if is_reached else self._of_others).append(
@@ -170,13 +170,13 @@ class NamedSeries:
         looks_back: bool = False,
     ) -> Iterator[Costed]:
         """Yields operations that each fit a transaction. One for a single series always does."""
-        every = self._twin.private_series
+        all_series = self._twin.private_series
         lists = {
             (binding.owner, binding.readers, binding.keep_days)
-            for series in every
+            for series in all_series
             for binding in series.bindings
         }
-        base = 3_000 + 750 * len(lists) + sum(len(series.name) + 5 for series in every) // 8
+        base = 3_000 + 750 * len(lists) + sum(len(series.name) + 5 for series in all_series) // 8
         part = list[str]()
         work = base
         for name in names:

@@ -59,11 +59,11 @@ class SeriesInquiry:
     twin: Twin
     _words: dict[str, dict[str, list[_Word]]] = field(default_factory=dict)
 
-    async def run(self, every: Sequence[PrivateSeries]) -> list[SeriesStatus]:
+    async def run(self, all_series: Sequence[PrivateSeries]) -> list[SeriesStatus]:
         """Returns the status of each series in each of its collections."""
         members = [member.name for member in self.consortium.members]
         statuses = []
-        for series in every:
+        for series in all_series:
             all_duties = series_duties(series, members, self.session.time.now_us)
             for collection, group in groupby(all_duties, lambda duty: duty.collection):
                 duties = list(group)

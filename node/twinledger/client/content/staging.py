@@ -227,7 +227,7 @@ def file_source(source: Path | str | bytes, name: str, media_type: str) -> Itera
 
 
 @frozen
-class Terms:
+class StagingOptions:
     """The arguments of a staging besides the bytes; `Contents.set` explains them."""
 
     readers: Iterable[str]
@@ -255,15 +255,17 @@ class Stager:
         self._holders = opener.holders
         self._private = opener.private
 
-    async def stage(self, twin_id: str, sources: Sequence[Source], terms: Terms) -> list[Operation]:
+    async def stage(
+        self, twin_id: str, sources: Sequence[Source], options: StagingOptions
+    ) -> list[Operation]:
         """Stages each source, and returns their operations. The first has the expected version."""
         self._session.check_private_write()
-        if terms.observed_at is not None:
-            check_clock("observed_at", stated_microseconds(terms.observed_at))
+        if options.observed_at is not None:
+            check_clock("observed_at", stated_microseconds(options.observed_at))
         author = self._author()
         chain_id = self._session.chain_id
-        named = await self.readers(terms.readers)
-        twin = await self._twin(names.twin_id(twin_id), terms.timeout_seconds)
+        named = await self.readers(options.readers)
+        twin = await self._twin(names.twin_id(twin_id), options.timeout_seconds)
         # All are checked before any is sent.
         plans = [_plan(twin, source.path, named, self._holders.own) for source in sources]
         if twin is not None and not named:
@@ -272,14 +274,16 @@ class Stager:
                 [content for content in twin.contents if content.path in paths]
             )
         if twin is not None:
-            sources = await self._fitted(twin, sources, terms.timeout_seconds)
+            sources = await self._fitted(twin, sources, options.timeout_seconds)
         puts: list[Operation] = []
         for source, (readers, erased_through) in zip(sources, plans, strict=True):
-            header = Header.describe(()) if terms.dry_run else await source.describe(terms.report)
+            header = (
+                Header.describe(()) if options.dry_run else await source.describe(options.report)
+            )
             seed = None
-            if terms.resume_folder is not None and header.chunk_count > 1:
+            if options.resume_folder is not None and header.chunk_count > 1:
                 seed = Seed(
-                    Path(terms.resume_folder),
+                    Path(options.resume_folder),
                     chain_id,
                     twin_id,
                     source.path,
@@ -295,13 +299,13 @@ class Stager:
                 digest,
                 readers,
                 erased_through=erased_through,
-                expected_version=None if puts else terms.expected_version,
-                observed_at=terms.observed_at,
+                expected_version=None if puts else options.expected_version,
+                observed_at=options.observed_at,
             )
-            if not terms.dry_run:
+            if not options.dry_run:
                 reference = Reference(names.twin_id(twin_id), source.path, author, digest)
                 staged = Staged(reference, readers, erased_through, 0)
-                await _Upload(self._session, self._holders, source, header, terms).run(staged)
+                await _Upload(self._session, self._holders, source, header, options).run(staged)
                 self._private.note(twin_id, [source.path])
             if seed is not None:
                 await asyncio.to_thread(seed.destroy)
@@ -415,14 +419,19 @@ class _Upload:
     """Sends one source to the own member's node, continuing after lost connections."""
 
     def __init__(
-        self, session: Session, holders: Holders, source: Source, header: Header, terms: Terms
+        self,
+        session: Session,
+        holders: Holders,
+        source: Source,
+        header: Header,
+        options: StagingOptions,
     ) -> None:
         self._session = session
         self._holders = holders
         self._source = source
         self._header = header
-        self._terms = terms
-        self._patience = Patience(session, terms.timeout_seconds)
+        self._options = options
+        self._patience = Patience(session, options.timeout_seconds)
         self._furthest = dict.fromkeys(Phase, 0)
 
     async def run(self, staged: Staged) -> None:
@@ -464,7 +473,7 @@ class _Upload:
     async def _exchange(self, call: Any, staged: Staged) -> None:
         count, seconds = self._header.chunk_count, self._patience.seconds
         start = StagingStart(
-            content=staged.to_message(), header=self._header.encode(), copies=self._terms.copies
+            content=staged.to_message(), header=self._header.encode(), copies=self._options.copies
         )
         # A write fails if the node has ended the call; the next read then says why.
         with suppress(asyncio.InvalidStateError):
@@ -491,4 +500,4 @@ class _Upload:
         if self._furthest[phase] < chunks <= self._header.chunk_count:
             self._furthest[phase] = chunks
             self._patience.note_progress()
-        self._terms.report(Progress(phase, min(size, chunks * CHUNK_BYTES), size))
+        self._options.report(Progress(phase, min(size, chunks * CHUNK_BYTES), size))

@@ -52,10 +52,10 @@ async def firings_after(
 async def rules_of(session: Session, twin_id: str) -> dict[str, Definition]:
     """Returns the versions that bind a twin, by id; none if they cannot be read."""
     async with best_effort(session, None):
-        bound = await twin_rules.reported(session, twin_id, None)
+        bound_rules = await twin_rules.reported(session, twin_id, None)
         return {
             version_name(rule.name, rule.version): read_definition(rule.definition)
-            for rule in bound
+            for rule in bound_rules
         }
     return {}
 

@@ -408,7 +408,8 @@ class SeriesCorrector:
     async def _submit(self, recountings: Sequence[Recounting]) -> tuple[TransactionReceipt, ...]:
         async def commit(transaction: Sequence[Operation]) -> TransactionReceipt:
             if not (recountings[0].receipts or transaction[-1].HasField("correct_samples")):
-                await self._try_alone(recountings[0])  # or a dense hour may be presented in vain
+                # Try first, so that a dense hour is not presented in vain.
+                await self._try_alone(recountings[0])
             return await self.writer.commit_all(transaction, self.timeout_seconds, self.authors)
 
         progress = Progress(recountings)

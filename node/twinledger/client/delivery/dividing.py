@@ -55,7 +55,8 @@ def by_time(times: Times, count: int = 2, alone_us: int | None = None) -> list[P
     reached = {series: [*accumulate(times_us, max)] for series, times_us in times.items()}
     merged = sorted(chain.from_iterable(reached.values()))
     wanted = {merged[len(merged) * n // count] for n in range(1, count)}
-    wanted |= set() if alone_us is None else {alone_us, alone_us + 1}
+    if alone_us is not None:
+        wanted |= {alone_us, alone_us + 1}
     if merged[0] < merged[-1]:
         cuts = (
             sorted(cut_us for cut_us in wanted if merged[0] < cut_us <= merged[-1]) or merged[-1:]

@@ -188,7 +188,7 @@ class Recorder(Courier):
             public.setdefault(run.twin_id, {})[run.series] = run.samples
         self._unrouted = public
         private.runs = [run for run in runs if run.key not in names] if names else runs
-        await private.check()
+        await private.prepare()
         self._unrouted = {}
         return public
 
@@ -216,7 +216,7 @@ class Recorder(Courier):
                 self._queue.clear()
                 self._queue += [[], *packed(stretches(runs.values(), limits), limits)]
                 await private.reread()
-                await private.check()
+                await private.prepare()
                 return []
         return await super()._after_rejection(load, rejection)
 
@@ -333,8 +333,10 @@ class Recorder(Courier):
     async def _warn(self) -> None:
         """Warns of the whole queue's repeated times, before any of it is signed."""
         planner = self._writer.planner
-        every = [*chain(*self._transactions())]
-        planner.announce(await planner.of_values(every, self._timeout_seconds), every)
+        all_operations = [*chain(*self._transactions())]
+        planner.announce(
+            await planner.of_values(all_operations, self._timeout_seconds), all_operations
+        )
 
     async def send_around_rejections(self) -> None:
         """Sends the queue, and keeps what is rejected for `rejections`. Raises any other error."""
@@ -398,7 +400,7 @@ class Recorder(Courier):
         self._unrouted = {}
         if self._private:
             self._take_refused(self._private)
-            runs += self._private.left()
+            runs += self._private.take_remaining()
         unsent = _unrecorded([*chain(*self._queue), *runs], reason)
         error = RecordingError(reason, [*self._rejected, *unsent, *more], uncertain, transaction)
         self._writer.planner.forget(operations_of(chain(*self._queue)))

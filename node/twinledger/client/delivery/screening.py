@@ -185,7 +185,8 @@ async def _groups(lines: Iterable[_Line]) -> AsyncIterator[list[_Line]]:
             if len(group) == _GROUP:
                 yield group
                 group = []
-                await asyncio.sleep(0)  # or a long file could not be cancelled
+                # Yield to the event loop, so that a long file can be cancelled.
+                await asyncio.sleep(0)
     except LedgerError:
         yield group
         raise

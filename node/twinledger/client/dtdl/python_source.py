@@ -136,11 +136,13 @@ class _Module:
         }
         ancestors = sorted(lineage, key=self._rank, reverse=True)
         # All classes list their ancestors in this one order, so no two can conflict.
-        every = tuple(self._stand_ins[key] for key in ancestors)
-        nearest = tuple(base for base in every if not any(base in x.__mro__[1:] for x in every))
+        all_bases = tuple(self._stand_ins[key] for key in ancestors)
+        nearest = tuple(
+            base for base in all_bases if not any(base in x.__mro__[1:] for x in all_bases)
+        )
         stand_in = type(model.id, nearest, {})
-        if stand_in.__mro__[1:-1] != every:
-            stand_in = type(model.id, every, {})
+        if stand_in.__mro__[1:-1] != all_bases:
+            stand_in = type(model.id, all_bases, {})
         self._stand_ins[model.id] = stand_in
         return [self._names[base.__name__] for base in stand_in.__bases__ if base is not object]
 

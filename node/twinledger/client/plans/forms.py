@@ -211,7 +211,8 @@ class Forms:
                     do_fit = do_fit and (model is None or fits(named[-1], model))
             objects.check_geometries(operations, twin_id, twin)
             if len(named) == len(operations):
-                models += [(twin_id, twin.model)] if twin and named != operations else []
+                if twin and named != operations:
+                    models.append((twin_id, twin.model))
                 operations = objects.reshaped(named, twin_id, twin)
                 self._note_form(twin_id, named, is_reshaped=operations != named)
                 given, needed = map(objects.expected_versions, (named, operations))

@@ -279,10 +279,10 @@ class Planner:
     ) -> list[Finding]:
         """Returns the findings of transactions that are built already. They share their reads."""
         findings = []
-        every = list[Operation]()
+        all_operations = list[Operation]()
         is_thorough = not pipelined and self._may_be_thorough()
         for body in bodies:
-            every += (operations := body.operations[:])
+            all_operations += (operations := body.operations[:])
             member = body.authors[0].identity.partition("/")[0] if body.authors else ""
             findings += await self.lookout.before(
                 operations,
@@ -294,9 +294,9 @@ class Planner:
             )
         if self._session.allows_private_series:
             async with best_effort(self._session, timeout_seconds):
-                plan = await self.with_blind_rules(WritePlan((*every,)), timeout_seconds)
+                plan = await self.with_blind_rules(WritePlan((*all_operations,)), timeout_seconds)
                 findings += [Finding(finding.code, finding) for finding in plan.findings]
-        return findings + await self.of_values(every, timeout_seconds)
+        return findings + await self.of_values(all_operations, timeout_seconds)
 
     async def check_signed(self, body: TransactionBody) -> None:
         """Refuses a signed transaction that would store the short name of a model as a label."""

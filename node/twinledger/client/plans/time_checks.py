@@ -128,7 +128,7 @@ class TimeChecks:
             if not is_exempt and self._needs_read(known, times_us, now_us, is_backlog):
                 unsure.setdefault(twin_id, {})[part] = times_us
                 if not dry_run:
-                    known.read_at = time.monotonic()  # also if it fails, or a stream would crawl
+                    known.read_at = time.monotonic()  # also if it fails, to keep a stream fast
             if dry_run:
                 continue
             if path.startswith(SERIES):

@@ -153,7 +153,7 @@ class TwinModels:
             if not is_thorough and len(wanted) == 1 and "" < self._last_asked < wanted[0]:
                 await self._list(ListTwinsRequest(after_id=wanted[0], page_size=_AHEAD))
         self._last_asked = wanted[-1]
-        for twin_id in wanted:  # also after a failure, or a stream would crawl
+        for twin_id in wanted:  # also after a failure, to keep a stream fast
             self.note(twin_id, self.hints.get(twin_id, ""))
 
     async def _list(self, request: ListTwinsRequest) -> bool:

@@ -60,7 +60,7 @@ class Privacy(NamedTuple):
     ) -> tuple[str, ...]:
         """Returns the readers with the owner, and the `own` member unless they name the writer.
 
-        Nor is that added beside `custodian`, or a carrier would get its rivals' legs.
+        Nor is that added beside `custodian`. Otherwise a carrier would get its rivals' legs.
         """
         readers = set(self.readers or ())
         is_named = any(

@@ -313,14 +313,16 @@ class LightClient:
         since = time.monotonic()
         required_height = self._required_height(min_height, seen)
         if not self._suffices(required_height, since):
-            # Calls that were just woken go first, or a task that asks in a loop would starve them.
+            # Calls that were just woken go first. Otherwise a task that asks in a loop would starve
+            # them.
             await asyncio.sleep(0)
         # A call that waited for another uses the head fetched meanwhile, however slowly. A lock
         # would wake the calls one after the other, too late for them to share their next call.
         deadline = Deadline(self.session.seconds(timeout_seconds))
         while (other := self._advancing) and not self._suffices(required_height, since):
             await other.ended.wait()
-            # Its failure counts for this call too, or in an outage all timeouts would add up.
+            # Its failure counts for this call too. Otherwise in an outage all timeouts would add
+            # up.
             if other.failure is not None and other.required_height <= required_height:
                 timeout_seconds = deadline.remaining
                 if not timeout_seconds:

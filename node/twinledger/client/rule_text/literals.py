@@ -59,10 +59,11 @@ def string(token: str, offset: int) -> str | bytes:
     pieces = []
     end = 0
     try:
-        for match in () if "r" in prefix else _ESCAPE.finditer(body):
-            pieces.append(body[end : match.start()].encode())
-            pieces.append(_unescaped(match, start + match.start(), in_bytes="b" in prefix))
-            end = match.end()
+        if "r" not in prefix:
+            for match in _ESCAPE.finditer(body):
+                pieces.append(body[end : match.start()].encode())
+                pieces.append(_unescaped(match, start + match.start(), in_bytes="b" in prefix))
+                end = match.end()
         raw = b"".join([*pieces, body[end:].encode()])
     except ValueError, OverflowError:
         raise TextError(offset, "this text has a code that is no character; remove it") from None

@@ -88,9 +88,11 @@ class Disclosure:
         self, transactions: Sequence[SignedTransaction], seconds: float
     ) -> list[bool]:
         """Returns for each transaction whether any node may get it. Raises as `trusted_answers`."""
-        every = [self._values_of(transaction) for transaction in transactions]
-        refusals = await self._ask((path for values in every for path in values.paths), seconds)
-        return [_first_refusal(values, refusals) is None for values in every]
+        all_values = [self._values_of(transaction) for transaction in transactions]
+        refusals = await self._ask(
+            (path for values in all_values for path in values.paths), seconds
+        )
+        return [_first_refusal(values, refusals) is None for values in all_values]
 
     async def recipient(
         self, node: RemoteNode, transaction: SignedTransaction, seconds: float
@@ -168,7 +170,9 @@ class Disclosure:
         """Also notes the twins that it creates, since writes may follow before they exist."""
         values = PlainValues.of(transaction)
         creations = self._creations
-        for twin_id, model in () if values.changes_privacy else values.new_models.items():
+        if values.changes_privacy:
+            return values
+        for twin_id, model in values.new_models.items():
             creations[twin_id] = _Creation(model, transaction.expires_at_us)
             if len(creations) > _CREATIONS_MAX:
                 creations.popitem(last=False)

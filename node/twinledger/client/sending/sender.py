@@ -91,7 +91,8 @@ class Sender:
     ) -> SignedTransaction:
         """Builds a transaction as `draft` does, and signs it with those of concurrent calls.
 
-        It counts as a submission meanwhile, or the first calls of a burst would be sent last.
+        It counts as a submission meanwhile. Otherwise the first calls of a burst would be sent
+        last.
         """
         streams = self._session.streams
         streams.calls += 1

@@ -43,8 +43,8 @@ def to_ledger(value: Any, depth_left: int = MAX_DEPTH) -> Value:
     if depth_left < 0:
         raise LedgerError(Code.VALUE_TOO_DEEP, f"at most {MAX_DEPTH} lists and maps nest")
     if isinstance(value, Fields):
-        every = {name: getattr(value, attribute) for attribute, name, _ in declared(value)}
-        value = {name: item for name, item in every.items() if item is not None}
+        all_fields = {name: getattr(value, attribute) for attribute, name, _ in declared(value)}
+        value = {name: item for name, item in all_fields.items() if item is not None}
     match value:
         case Mapping():
             return {key: to_ledger(item, depth_left - 1) for key, item in value.items()}

@@ -84,7 +84,9 @@ def agreed_nodes(consortium: Consortium) -> frozenset[NodeId]:
     return frozenset(node.node_id for _, node in consortium.nodes)
 
 
-def calls_for(agreed: Collection[NodeId], current: Configuration, target: Configuration) -> bool:
+def leads_towards(
+    agreed: Collection[NodeId], current: Configuration, target: Configuration
+) -> bool:
     """Returns whether the step from one configuration to another leads towards the agreed nodes.
 
     Only agreed nodes may be added, as learners or voters, and no agreed node that is already in the

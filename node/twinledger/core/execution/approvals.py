@@ -37,7 +37,7 @@ class ApprovalPass:
     """
 
     def __init__(self, own: OwnState, context: Context, events: list[Event]) -> None:
-        """Takes the transaction's last context, and its events to add to."""
+        """`context` is the transaction's last context. New events are added to `events`."""
         self.effects: Final[list[bytes]] = []
         self.refusals: Final[list[Refusal]] = []
         self.failed_operation = context.operation_index

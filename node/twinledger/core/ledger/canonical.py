@@ -398,7 +398,10 @@ class MapForm:
     __slots__ = ("_kinds", "_prefixes", "_shorter_header", "keys")
 
     def __init__(self, **kinds: type) -> None:
-        """Takes each key's type, keys strictly ascending by bytes; ``object`` allows any value."""
+        """`kinds` has each key's type; ``object`` allows any value.
+
+        The keys must be strictly ascending by bytes.
+        """
         texts = [key.encode() for key in kinds]
         invariant(texts == sorted(texts), "a form's keys are not ascending")
         prefixes = [len(text).to_bytes(4) + text for text in texts]

@@ -52,7 +52,7 @@ class ForecastScore:
 
     Attributes:
         compared: The readings that reached the ledger after a point for them. Only these count,
-            and each the same, or many points for one easy reading would drown all errors.
+            and each the same, so that many points for one easy reading do not drown all errors.
         hindsight: The points that came too late to count.
         waiting: The points without a reading.
         mae: The mean absolute error.
@@ -254,7 +254,8 @@ def _is_late(high: _HighScore, events: Sequence[Recorded], window_us: int) -> bo
 def _alarms(highs: Sequence[_HighScore], window_us: int) -> dict[int, int]:
     """Returns the time of each alarm's last high score, by that of its first.
 
-    An alarm lasts one window at most, or scores that are always high would be one true alarm.
+    An alarm lasts one window at most. Otherwise scores that are always high would be one true
+    alarm.
     """
     alarms: dict[int, int] = {}
     first_us: int | None = None

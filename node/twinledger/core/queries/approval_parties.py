@@ -387,11 +387,11 @@ def _agreeing(
     readers = tuple(message.readers)
     if hasattr(message, "former_owner"):
         owner = message.former_owner or twin.owner
-        every = series.bindings if series else ()
+        all_bindings = series.bindings if series else ()
         lost = frozenset(readers)
         lists = [
             loss
-            for series_binding in every
+            for series_binding in all_bindings
             if series_binding.owner == owner
             for loss in losses(series_binding, lost)
         ]

@@ -30,5 +30,5 @@ class Seen(NamedTuple):
 
 def digest_of(alarms: Iterable[AlarmKey]) -> str:
     """A height would not do: a private alarm can be found after the alarms of later blocks."""
-    every = sorted(alarms)
-    return hashlib.sha256(repr(every).encode()).hexdigest()[:16] if every else _NO_ALARMS
+    ordered = sorted(alarms)
+    return hashlib.sha256(repr(ordered).encode()).hexdigest()[:16] if ordered else _NO_ALARMS

@@ -81,11 +81,11 @@ def twin_rules(
     state: StateView, twin: TwinRecord, moves: Sequence[pb.TwinMove], *, with_progress: bool
 ) -> list[pb.TwinRule]:
     """Returns a twin's rules. Their progress shows that a condition on any value was true."""
-    bound = bindings(state, twin, moves)
+    rule_bindings = bindings(state, twin, moves)
     rules = []
-    for name in bound.versions:
+    for name in rule_bindings.versions:
         raw = state.get(records.version_key(name)) or b""
-        rules.append(pb.TwinRule(version=name, record=raw, followed=name in bound.followed))
+        rules.append(pb.TwinRule(version=name, record=raw, followed=name in rule_bindings.followed))
         if with_progress and raw and records.VersionRecord.decode(raw).definition.fan_out:
             rule, number = records.split_version_name(name)
             fan_out = find_fan_out(state, twin.twin_id, rule)

@@ -20,8 +20,14 @@ from twinledger.core.segments.scans import concatenated
 from twinledger.core.twins.private.keys import slot_of
 
 LEAVES_MAX: Final = 256
-_BLANK: Final = 19
+_BLANK_KIND: Final = 19
+"""The kind of a leaf of which only the hash is left. It follows the kinds of `columns`."""
 _HAS_NOTES: Final = 32
+"""Added to the kind of a leaf that has notes."""
+_SEEDED_SALTS: Final = b"\x00"
+"""The first byte of packed salts that are one seed, from which the salts are derived."""
+_LISTED_SALTS: Final = b"\x01"
+"""The first byte of packed salts that are stored one by one."""
 _SEED_BYTES: Final = 32
 _HASH_BYTES: Final = 32
 _FEW_SAMPLES: Final = 8
@@ -37,9 +43,9 @@ class Page:
     """
 
     def __init__(self, leaves: list[Leaf], salts: bytes = b"") -> None:
-        """Takes the salts as they are packed, or draws new ones. Raises a LedgerError."""
+        """Uses the packed `salts`, or draws new ones if there are none. Raises a LedgerError."""
         self.leaves = leaves
-        self._packed_salts = salts or b"\x00" + secrets.token_bytes(_SEED_BYTES)
+        self._packed_salts = salts or _SEEDED_SALTS + secrets.token_bytes(_SEED_BYTES)
         each_salt = iter(
             _unpack_salts(self._packed_salts, sum([not leaf.blank for leaf in leaves]))
         )
@@ -60,7 +66,7 @@ class Page:
             for leaf, node in zip(self.leaves, self._nodes, strict=True)
         ]
         kept = [salt for leaf, salt in zip(leaves, self._salts, strict=True) if not leaf.blank]
-        return Page(leaves, b"\x01" + b"".join(kept))
+        return Page(leaves, _LISTED_SALTS + b"".join(kept))
 
     def excerpt(self, keys: Sequence[int], shows_body: tree.ShowsBody) -> list[bytes]:
         """Returns the excerpt for ascending `keys`. A blank is cut off."""
@@ -87,7 +93,7 @@ class Page:
         kinds, numbers = _numbers_of(leaves)
         for position, leaf in enumerate(leaves):
             if leaf.blank:
-                kinds[position] = _BLANK
+                kinds[position] = _BLANK_KIND
                 rest.append(leaf.blank)
             elif kinds[position] == OTHERS:
                 rest.append(leaf.values)
@@ -164,9 +170,9 @@ class _WidePage(Page):
 def _unpack_salts(raw: bytes, count: int) -> list[bytes]:
     size = count * SALT_BYTES
     salts = raw[1:]
-    if raw[0] == 0 and len(salts) == _SEED_BYTES:
+    if raw.startswith(_SEEDED_SALTS) and len(salts) == _SEED_BYTES:
         salts = shake_128(salts).digest(size)
-    elif raw[0] != 1 or len(salts) != size:
+    elif not raw.startswith(_LISTED_SALTS) or len(salts) != size:
         raise bad_segment("a page's salts are malformed")
     return list(struct.unpack(f"{SALT_BYTES}s" * count, salts))
 
@@ -190,7 +196,7 @@ def _fill(leaves: list[Leaf], kinds: bytes, packed: bytes, rest: Iterator[Any]) 
     for leaf, flagged in pairs:
         kind = flagged & ~_HAS_NOTES
         count = len(leaf.times_us)
-        if flagged == _BLANK and not count:
+        if flagged == _BLANK_KIND and not count:
             leaf.blank = _take(rest, bytes, _HASH_BYTES)
         elif kind == OTHERS:
             leaf.values = _take(rest, list, count)

@@ -43,7 +43,7 @@ class Tree:
     """The nodes above one or more leaves or pages, level by level from the lowest."""
 
     def __init__(self, nodes: list[bytes], sizes: Sequence[int] = ()) -> None:
-        """Takes the nodes of leaves, or of aligned subtrees with their numbers of leaves.
+        """`nodes` are those of leaves, or of aligned subtrees with `sizes` leaves each.
 
         Raises:
             LedgerError: BAD_SEGMENT if their keys are out of order.

@@ -143,7 +143,7 @@ class Access:
     def sign_offs(self, permission: Permission, *paths: str) -> Iterator[SignOff]:
         """Yields every sign-off that applies at these paths; deeper ones add to those above.
 
-        One for writing also guards corrections, or they would be a way around it.
+        One for writing also guards corrections. Otherwise they would be a way around it.
         """
         for sign_off in self.policy.sign_offs_above(paths):
             guarded = sign_off.permissions

@@ -1,7 +1,7 @@
 """The state that an approval's signers saw (its ground), which must not change while it waits.
 
 That is each twin's owner, model, policy, fleet rules, custody and the rules that bind it. Values,
-samples and versions are no part of it, or a device would void every approval of its twin.
+samples and versions are no part of it. Otherwise a device would void every approval of its twin.
 """
 
 from __future__ import annotations

@@ -82,10 +82,10 @@ class _Search:
                     self.staying[period] = staying
 
     async def run(self) -> None:
-        every = await logs(self._reads)
+        log_twins = await logs(self._reads)
         has_facts = not self.staying.keys().isdisjoint(self._periods.get(SERIES, ()))
         for log, series in (
-            (twin, private_series) for twin in every for private_series in twin.private_series
+            (twin, private_series) for twin in log_twins for private_series in twin.private_series
         ):
             if has_facts or may_have_readings(log.id, series.name, self._twin.id):
                 await self._search(log, series)
@@ -93,7 +93,7 @@ class _Search:
             members = named_holders(
                 {reader for binding in self.staying for reader in binding.readers}
             )
-            hidden = await members_with_hidden_logs(self._session, self._reads, members, every)
+            hidden = await members_with_hidden_logs(self._session, self._reads, members, log_twins)
             self.unread += [LOG_PREFIX + member for member in hidden]
 
     def _losers(self, logged: SeriesBinding, period: SeriesBinding) -> set[str]:

@@ -69,7 +69,8 @@ async def write_fhir(export: DocumentExport) -> None:
                 _require_distinct(dossier, sources)
                 for url, text in _entries(dossier, _full_urls(dossier, used) if is_bundle else {}):
                     start = (",\n" if count else ',"entry":[\n') + "{"
-                    start += url and f'"fullUrl":{json_text(url)},'
+                    if url:
+                        start += f'"fullUrl":{json_text(url)},'
                     file.write(f'{start}"resource":{text}}}' if is_bundle else f"{text}\n")
                     count += 1
         if is_bundle:

@@ -136,7 +136,7 @@ class Delivery(RowCourier):
     async def _send_private(self, privacy: Privacy, rows: list[Row]) -> None:
         courier = self._courier(privacy)
         series = {(row.twin, row.name) for row in rows}
-        courier.left()
+        courier.take_remaining()
         courier.refused.clear()
         await courier.read_terms(by_twin(series))
         if gone := gone_periods(courier.terms, series):
@@ -150,7 +150,7 @@ class Delivery(RowCourier):
         rows = await self._fit_rows(rows)
         rows = await self._without_invalid(rows, self._writer.session.limits, self._ledger.now_us)
         courier.runs = [*map(run_of, by_subject(rows).values())]
-        await courier.check()
+        await courier.prepare()
         await courier.deliver(self._commit_segment)
         for run, reason in courier.refused:
             if reason.code is Code.SERIES_ERASED:

@@ -166,7 +166,9 @@ class Retry:
     def _hindrance(self, note: Note) -> LedgerError | None:
         if note.topic not in self._mapper.routes:
             return LedgerError(Code.CONFIG_INVALID, "no mapping has this topic any more")
-        for reason in () if self._takes_uncertain else note.reasons:
+        if self._takes_uncertain:
+            return None
+        for reason in note.reasons:
             if reason.code == Code.READING_UNCERTAIN:
                 return LedgerError(Code.READING_UNCERTAIN, message=reason.reason)
         return None

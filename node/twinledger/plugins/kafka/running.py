@@ -231,7 +231,10 @@ class _Connection:
         return {partition: start.offset for partition, start in result.starts.items()}
 
     async def _claim(self, result: Survey) -> None:
-        """New mappings wait for the old connectors to end, or each would miss some messages."""
+        """New mappings wait for the old connectors to end.
+
+        Otherwise each would miss some messages.
+        """
         settings, starts = self._settings, result.starts
         claims = {topic: settings.claim(topic) for topic in settings.topics}
         changed = {

@@ -119,7 +119,7 @@ class Session:
         self._peak = 0
         """The most messages that were unacknowledged at once, in this tick of `until_caught_up`."""
         self._subscription_id = 0
-        """That of the latest SUBSCRIBE; 0 if it had none."""
+        """The subscription identifier of the latest SUBSCRIBE; 0 if it had none."""
         self._publishing = asyncio.Lock()
         """One at a time: that suits every Receive Maximum, and shows which one is refused."""
         self._inbox: list[Message] = []

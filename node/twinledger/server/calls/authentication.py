@@ -42,7 +42,10 @@ _OWN_METHODS: Final = "/twinledger.v1.", "/grpc.health.v1."
 
 @dataclass(slots=True)
 class Authenticator:
-    """Admits the callers of one node. Used by the event loop only."""
+    """Admits the callers of one node.
+
+    Its methods run on the event loop only. Reader threads also write `block_time`.
+    """
 
     chain: ChainStore
     chain_id: bytes

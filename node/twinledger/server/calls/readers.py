@@ -257,7 +257,8 @@ class ReaderThreads:
         except asyncio.CancelledError:
             left.is_set = True
             await asyncio.wait([reading])  # the thread counts for this caller until it ends
-            reading.exception()  # or asyncio would log an exception that was never retrieved
+            # Retrieve the exception, so that asyncio does not log it.
+            reading.exception()
             raise
         return reading.result()
 

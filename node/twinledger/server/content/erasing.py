@@ -63,7 +63,8 @@ class Eraser:
         store = self._holdings.store
 
         def compare(state: ChainReader) -> StoreDiff:
-            lift_limits()  # or a path with enough versions could never be erased
+            # Within the limits, a path with enough versions could never be erased.
+            lift_limits()
             return StoreDiff.of(
                 state,
                 path,

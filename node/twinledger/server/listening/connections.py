@@ -10,8 +10,8 @@ A gRPC thread reads one connection for as long as data arrives, and there are on
 as cores, or four. Nothing limits frames that belong to no call (PING, SETTINGS, ...). Four
 connections full of them would delay the messages of other nodes until those elect another leader.
 So a caller that sends much more than its calls explain is disconnected at once. Its address is
-barred too (`ban_list`), or it would be back within milliseconds. Bytes are counted per address, or
-it would switch connections before any one had carried too much.
+barred too (`ban_list`). Otherwise it would be back within milliseconds. Bytes are counted per
+address, so that it cannot switch connections before any one has carried too much.
 
 gRPC does not expose its connections, so they are looked up among the process's open files. Each is
 duplicated briefly, which gRPC tolerates as it tolerates forked processes.
@@ -591,8 +591,8 @@ class ConnectionWatch:
         It repeats this once a second, because a port may have a new server.
         """
         now_s = time.monotonic()
-        every = {port.name: self._ban_list.barred(port.name, now_s) for port in self.ports}
-        barred = {name: networks for name, networks in every.items() if networks}
+        barred_by_port = {port.name: self._ban_list.barred(port.name, now_s) for port in self.ports}
+        barred = {name: networks for name, networks in barred_by_port.items() if networks}
         soon = now_s < self._kept_out_s + _KEEP_OUT_EVERY_S
         if barred == self._kept_out and (soon or not (barred or self._filter_failed)):
             return
@@ -604,7 +604,7 @@ class ConnectionWatch:
             for port in self.ports:
                 for listening_socket in listening_sockets(port):
                     with listening_socket:
-                        keep_out(listening_socket, every[port.name])
+                        keep_out(listening_socket, barred_by_port[port.name])
             self._filter_failed = False
 
     def _surplus(self, port: Port, connections: Iterable[Connection]) -> list[Connection]:

@@ -255,15 +255,15 @@ def listen(server: grpc.aio.Server, address: str, tls: Tls | None) -> None:
     """
     try:
         if tls is None:
-            bound = server.add_insecure_port(address)
+            bound_port = server.add_insecure_port(address)
         else:
             credentials = grpc.ssl_server_credentials(
                 tls.pairs, tls.roots, require_client_auth=tls.roots is not None
             )
-            bound = server.add_secure_port(address, credentials)
+            bound_port = server.add_secure_port(address, credentials)
     except RuntimeError as error:
         raise LedgerError(Code.ADDRESS_IN_USE, f"{address}: {error}") from error
-    if bound == 0:
+    if bound_port == 0:
         raise LedgerError(Code.ADDRESS_IN_USE, address)
 
 

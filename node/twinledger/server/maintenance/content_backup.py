@@ -68,7 +68,8 @@ def back_up_content(settings: Configuration, backup: Path, passphrase: bytes) ->
             passphrase.
         StorageFailure: a disk refused.
     """
-    if not paths.is_dir(settings.node.data_dir):  # or a copy of the settings would seem to work
+    # Without this check, a mere copy of the settings would seem to work.
+    if not paths.is_dir(settings.node.data_dir):
         detail = f"{settings.node.data_dir} does not exist; back up content on the node's machine"
         raise LedgerError(Code.CONFIG_INVALID, detail)
     with as_storage_failure("back up the content"):
@@ -133,7 +134,8 @@ def restore_content(content: UnlockedContent, settings: Configuration) -> int:
         StorageFailure: a disk refused.
     """
     backup, secret = content.backup, content.secret
-    require_data(settings)  # or the content would go to a node that can never serve or erase it
+    # The content must not go to a node that can never serve or erase it.
+    require_data(settings)
     with _keep_stopped(settings), as_storage_failure("restore the content"):
         store = _store(settings, backup)
         saved = _folders(backup, secret)

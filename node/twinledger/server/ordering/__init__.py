@@ -8,7 +8,8 @@ Read in the order in which a transaction travels:
 1. `submission` admits it. `preparation` has parsed it and verified its signatures, `screening/` has
    found no private value in it, and `default_allowance` has found that its member may still write.
 2. `pool` holds it. `fair_queue` shares the pool and the threads between the members.
-3. `proposer` puts it into a block, or has `forwarding` pass it to the leader. `pacing` says when.
+3. `proposer` puts it into a block, or has `forwarding` pass it to the leader. `pacing` says when,
+   and how much a block may hold.
 4. `replica` runs the consensus core against the log and the peers. `ticker` gives the core time.
 5. `applier` executes the committed block, which `decoded_blocks` has kept since its arrival.
 6. `commit_notifier` wakes the callers who wait for it, with one of the `statuses`.

@@ -212,7 +212,7 @@ class Pool:
         """Reserves room for as many leading transactions as fit, and returns their parts.
 
         Their work is not known before they are parsed. In a crowded pool each is taken to need as
-        much as the account's latest, or costly ones would be parsed only to be refused.
+        much as the account's latest. Otherwise costly ones would be parsed only to be refused.
         """
         if not self._is_next(account):
             return []

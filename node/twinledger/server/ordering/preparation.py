@@ -101,7 +101,7 @@ class Preparation:
     """An upper bound of their memory once they are parsed."""
     _queued: dict[bytes, Handle] = field(default_factory=dict)
     """The transactions that wait for a thread. They take only their raw bytes, which open calls and
-    blocks hold anyway. They are never evicted, or they would be prepared twice.
+    blocks hold anyway. They are never evicted. Otherwise they would be prepared twice.
     """
     _turns: FairQueue[_Chunk] = field(default_factory=lambda: FairQueue(_TURN_BYTES))
     _waiting_chunks: dict[Future[list[Prepared]], _Chunk] = field(default_factory=dict)

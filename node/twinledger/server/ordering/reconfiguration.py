@@ -13,7 +13,7 @@ from twinledger.consensus import Configuration, ConsensusError, Index, NodeId, V
 from twinledger.core.consortium.configuration import (
     Step,
     agreed_nodes,
-    calls_for,
+    leads_towards,
     load_configuration,
     next_step,
     successors,
@@ -47,7 +47,7 @@ class ConfigurationCheck:
             return Verdict.WAIT
         if target.record:
             return self._opens_epoch(target)
-        if calls_for(agreed_nodes(self.consortium(target.warrant)), current, target):
+        if leads_towards(agreed_nodes(self.consortium(target.warrant)), current, target):
             return Verdict.ACCEPT
         return Verdict.REFUSE
 

@@ -286,8 +286,8 @@ class Replica:
         """Halts the core if this snapshot is still wanted, and returns whether it is.
 
         The log's entries at and above the snapshot's index are about to be discarded. None of them
-        was ever committed, or the core would no longer want the snapshot; but from now on no entry
-        may be added and acknowledged.
+        was ever committed (otherwise the core would no longer want the snapshot); but from now on
+        no entry may be added and acknowledged.
         """
         wanted = self.core.pending_snapshot == offer.snapshot
         self._halted = self._halted or wanted

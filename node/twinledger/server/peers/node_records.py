@@ -38,7 +38,7 @@ class NodeRecords:
         profile: Profile | None = None,
         shut_out: frozenset[str] = frozenset(),
     ) -> None:
-        """Takes the ledger's `nodes` at `height`, and maybe a `profile` of a later height.
+        """`nodes` are the ledger's at `height`. A `profile` may be of a later height.
 
         `shut_out` holds names of members, as for `shut`. A node that starts with a new epoch knows
         its nodes before it has executed the old epoch, so blocks below `height` are ignored.

@@ -3,7 +3,7 @@
 A *statement* is a holder's signed word on what it has and has destroyed. It is a *confirmation* if
 it covers all that the holder had to destroy. Nodes collect confirmations without being asked, so
 that they outlive a holder that is down or has left. They collect one again once its holder has
-another witness key.
+another witness key. A holder's statement is kept until one that confirms more replaces it.
 """
 
 import asyncio

@@ -67,7 +67,8 @@ def open_copy(label: CopyLabel, read: Callable[[int, int], bytes]) -> SegmentFil
     """Reads a copy's directory. Raises BAD_SEGMENT, and what `read` raises."""
     root = label.id.root
     limits = SEAL if label.id.is_seal else SEGMENT
-    if 0 < label.size <= BLOCK_BYTES:  # or each read would decrypt all of it again
+    # Without this, each read of a small file would decrypt all of it again.
+    if 0 < label.size <= BLOCK_BYTES:
         return SegmentFile.of(read(0, label.size), root, limits, is_original=label.is_original)
     return SegmentFile(read, label.size, root, limits, is_original=label.is_original)
 

@@ -173,9 +173,9 @@ def _model_message(raw: bytes) -> pb.ModelRecord:
 
 
 def _identities(state: ChainReader, member: str, after: str) -> Iterator[IdentityRecord]:
-    every = identity_key(IdentityName(""))
-    prefix = every + (f"{member}/".encode() if member else b"")
-    keys = (key for key, _ in state.scan_after(prefix, every + after.encode()))
+    identities_prefix = identity_key(IdentityName(""))
+    prefix = identities_prefix + (f"{member}/".encode() if member else b"")
+    keys = (key for key, _ in state.scan_after(prefix, identities_prefix + after.encode()))
     for identity in identities_at(keys):
         record = find_identity(state, identity)
         if record is not None:

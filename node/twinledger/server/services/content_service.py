@@ -217,7 +217,9 @@ def _held_page(state: ChainReader, member: str, after: str) -> pb.ListHeldRespon
         if content is not None and member in content.present_holders:
             others = [holder for holder in content.present_holders if holder in other_members]
             page.paths.add(twin_id=twin_id, path=path, other_holders=others)
-    for _, raw in () if after else state.scan(COLLECTIONS):
+    if after:
+        return page
+    for _, raw in state.scan(COLLECTIONS):
         collection = collections.Collection.decode(raw)
         if collection.day_bits and is_holder(collection.readers, member):
             is_shared = any(

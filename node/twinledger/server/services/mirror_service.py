@@ -38,7 +38,10 @@ GATHER_S: Final = 0.02
 
 MAX_STATE_STREAMS: Final = 2
 MAX_FOREIGN_STATE_STREAMS: Final = 1
-"""Those for all other members together, who so cannot keep this member's mirror from starting."""
+"""The streams of all other members together.
+
+The limit keeps them from blocking the start of this member's mirror.
+"""
 CERTIFYING_S: Final = 10.0
 """How long a pinned state waits for its block to be certified."""
 STATE_MESSAGE_S: Final = 60.0

@@ -7,8 +7,8 @@ A stream is read as fast as it arrives: each transaction either gets room in the
 for admission, or is refused unparsed. So an overload does not pile up in the client's connection,
 and whatever has queued meanwhile is admitted as one batch.
 
-Reserved room must be freed soon, or the leader would refuse what followers forward, and be blamed.
-So while a call holds any, it waits for nothing that its caller can drag out.
+Reserved room must be freed soon. Otherwise the leader would refuse what followers forward, and be
+blamed. So while a call holds any, it waits for nothing that its caller can drag out.
 """
 
 import asyncio

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from twinledger.consensus import Configuration, Index, NodeId
 from twinledger.consensus.changes import is_step, leave_joint, next_configuration
-from twinledger.core.consortium.configuration import calls_for, next_step
+from twinledger.core.consortium.configuration import leads_towards, next_step
 
 A, B, C, D, E = map(NodeId, "abcde")
 P = Index(9)
@@ -56,23 +56,23 @@ def test_a_leaving_node_stays_while_too_few_of_the_others_are_up() -> None:
 
 def test_a_configuration_that_nobody_agreed_on_is_not_allowed() -> None:
     now, agreed = Configuration((A, B, C)), {A, B, C, D}
-    assert calls_for(agreed, now, entry(now, {A, B, C}, {D}))
-    assert not calls_for(agreed, now, entry(now, {A, B, C}, {E}))
-    assert not calls_for(agreed, now, entry(now, {A, B, C, E}, set()))
-    assert not calls_for(agreed, now, entry(now, {A, B}, set()))
-    assert not calls_for(agreed, now, entry(now, {A, B}, {C}))
+    assert leads_towards(agreed, now, entry(now, {A, B, C}, {D}))
+    assert not leads_towards(agreed, now, entry(now, {A, B, C}, {E}))
+    assert not leads_towards(agreed, now, entry(now, {A, B, C, E}, set()))
+    assert not leads_towards(agreed, now, entry(now, {A, B}, set()))
+    assert not leads_towards(agreed, now, entry(now, {A, B}, {C}))
 
 
 def test_an_agreed_learner_is_not_dropped() -> None:
     now, agreed = Configuration((A, B, C), learners=(D,)), {A, B, D}
-    assert calls_for(agreed, now, entry(now, {A, B}, {D}))
-    assert not calls_for(agreed, now, entry(now, {A, B}, set()))
+    assert leads_towards(agreed, now, entry(now, {A, B}, {D}))
+    assert not leads_towards(agreed, now, entry(now, {A, B}, set()))
 
 
 def test_a_joint_configuration_is_left_towards_its_new_half_only() -> None:
     joint = entry(Configuration((A, B, C)), {A, D, E}, set())
-    assert calls_for({A, D, E}, joint, leave_joint(joint))
-    assert not calls_for({A, B, C}, joint, Configuration((A, B, C), warrant=P))
+    assert leads_towards({A, D, E}, joint, leave_joint(joint))
+    assert not leads_towards({A, B, C}, joint, Configuration((A, B, C), warrant=P))
 
 
 @given(NODES, NODES, NODES)
@@ -88,9 +88,9 @@ def test_steps_are_valid_allowed_and_reach_the_agreed_set(
             break
         target = next_configuration(current, step.voters, step.learners, P)
         assert is_step(current, target)
-        assert calls_for(agreed, current, target)
+        assert leads_towards(agreed, current, target)
         if target.joint:
-            assert calls_for(agreed, target, leave_joint(target))
+            assert leads_towards(agreed, target, leave_joint(target))
             target = leave_joint(target)
         current = target
     assert set(current.voters) == agreed
@@ -104,7 +104,7 @@ def test_no_allowed_step_moves_away_from_the_agreed_set(
 ) -> None:
     now = Configuration(tuple(sorted(voters)))
     target = next_configuration(now, goal, learning - goal, P)
-    assume(calls_for(agreed, now, target))
+    assume(leads_towards(agreed, now, target))
     assert set(target.voters) - voters <= agreed
     assert (voters & agreed) <= set(target.voters)
     assert set(target.learners) <= agreed

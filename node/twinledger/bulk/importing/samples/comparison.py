@@ -322,8 +322,9 @@ class SampleComparison:
             if all(not route and to_model(unit, model_unit) is SAME for unit in series.units):
                 value_type = model.compiled.series_type(series.path)
                 is_plain = value_type.text == "double" and {*map(type, hour.values)} == {float}
-                for value in () if is_plain else hour.values:
-                    value_type.conform(value)
+                if not is_plain:
+                    for value in hour.values:
+                        value_type.conform(value)
                 return hour
         fitting = []
         units = self._comparison.staging.units

@@ -70,13 +70,13 @@ def completed_names(
     # If columns are chosen by number, the one that remains keeps its plain name.
     if not equal or any(str(index + 1) in chosen for index in equal):
         return names
-    every = (
+    all_indexes = (
         [index for index in {*equal, *values} if index < len(names)]
         if chosen.isdisjoint(names)
         else equal
     )
     best = names
-    for attempt in _attempts(heading, upper, names, equal, every):
+    for attempt in _attempts(heading, upper, names, equal, all_indexes):
         counts = Counter(attempt)
         if all(attempt[index] and counts[attempt[index]] == 1 for index in equal):
             return attempt
@@ -85,7 +85,11 @@ def completed_names(
 
 
 def _attempts(
-    heading: Heading, upper: Sequence[Shape], names: list[str], equal: list[int], every: list[int]
+    heading: Heading,
+    upper: Sequence[Shape],
+    names: list[str],
+    equal: list[int],
+    all_indexes: list[int],
 ) -> Iterator[list[str]]:
     if all(_OF_NEIGHBOUR.fullmatch(names[index]) for index in equal):
         if not names[equal[0] - 1] or names_time(names[equal[0] - 1]):
@@ -99,17 +103,19 @@ def _attempts(
         if row in heading.units and 2 * row.unit_share(equal) >= 1:
             yield _joined(names, equal, [cell.strip("[]()") for cell in cells], "{0} [{1}]")
         elif row in heading.rows:
-            firsts = [index - 1 for index in equal if not names[index] and index - 1 in every]
+            firsts = [index - 1 for index in equal if not names[index] and index - 1 in all_indexes]
             yield _joined(_spread(names) if firsts else names, [*equal, *firsts], cells, "{0} {1}")
         else:
             # A header of two lines has nothing above its times.
-            columns = equal if row.at(0) or row.has_data else every
+            columns = equal if row.at(0) or row.has_data else all_indexes
             begins_groups = len({names[index] for index in equal if cells[index]}) == 1
             begins_groups &= not all(cells[index] for index in equal)
             for parts in (_spread(cells), cells) if begins_groups else (cells, _spread(cells)):
                 yield _joined(names, columns, parts, "{1} {0}")
     counts = Counter(names)
-    if equal[0] - 1 in every and all(names[i] and counts[names[i]] >= _GROUPS_MIN for i in equal):
+    if equal[0] - 1 in all_indexes and all(
+        names[i] and counts[names[i]] >= _GROUPS_MIN for i in equal
+    ):
         yield _joined(
             names, equal, _spread([name if counts[name] == 1 else "" for name in names]), "{1} {0}"
         )

@@ -166,7 +166,8 @@ class Shape:
 
     def unit_share(self, columns: Iterable[int]) -> float:
         """Returns the share of units among its filled cells in some columns."""
-        cells = [cell for cell in self._cells(columns) if cell not in ("1", "-")]  # or data
+        # "1" and "-" may be data as well as units, so they do not count.
+        cells = [cell for cell in self._cells(columns) if cell not in ("1", "-")]
         if UNIT_HEADER.fullmatch(self.at(0)) and not self.names_times():
             return 1
         if {"A", "B"} <= {*cells}:  # phases

@@ -16,7 +16,7 @@ _UNIT: Final = lazy_pattern(
     r"(?:name|symbol)?"
     r"(?:\s{0,40}[:=]\s{0,40}|\s{1,40}(?=\S\S))(\S.{0,25})"
 )
-"""A lone letter needs a colon, or "Air handling unit F" would be in Fahrenheit."""
+"""A lone letter needs a colon. Otherwise "Air handling unit F" would be in Fahrenheit."""
 _OF_ALL: Final = ("", "ts", "data", "value", "measurement")
 _TITLE_MAX: Final = 300
 _WORD: Final = lazy_pattern(

@@ -138,7 +138,8 @@ def find_layout(
             table, columns, mapping, doubts, layout.times, layout.values, layout.unused
         )
         _name_series(table, columns, mapping, layout, doubts, one_series)
-        for wanted in () if layout.groups else layout.new_names:
+        renamed_columns = () if layout.groups else layout.new_names
+        for wanted in renamed_columns:
             table.index(wanted, "--rename")
     if one_series is None:
         _check_twin(table, mapping, layout, doubts)
@@ -320,13 +321,15 @@ def _take_long_values(
         columns.free.pop(candidates[0], None)
     else:
         series = table.reference(layout.series or 0)
-        every = FileAnswer("all of them", {"series_column": None, "group_by": series}, is_safe=True)
+        all_columns_answer = FileAnswer(
+            "all of them", {"series_column": None, "group_by": series}, is_safe=True
+        )
         doubts.add(
             f"the values may be in the columns {table.labels(candidates)}: add --value-column with"
             " one of them, or take all with --group-by in place of --series-column",
             "value_column group_by series_column",
             answers=[
-                every,
+                all_columns_answer,
                 *(
                     FileAnswer(
                         f"only {quoted(table.header[i])}", {"value_column": table.reference(i)}

@@ -87,6 +87,21 @@ _READINGS_MAX: Final = 4
 _TURNS_MIN: Final = 5
 _ROWS_MIN: Final = 20
 """Fewer rows show no pattern."""
+_ROWS_PER_GAP_MIN: Final = 20
+"""A column of sensors' numbers is empty in at most one of this many rows."""
+_RESTLESS_ONE_IN: Final = 3
+"""A column is restless if it changes in more than one of this many rows."""
+_RETURNING_ONE_IN: Final = 5
+"""Texts may be names that return if they change in more than one of this many rows."""
+_CLASHING_ONE_IN: Final = 50
+"""A column may name sensors if it tells rows of one time apart in over one of this many rows."""
+_EVIDENT_CLASHING_ONE_IN: Final = 20
+"""The same ratio, for clashes that are frequent enough to stop an import."""
+_SPARSE_ONE_IN: Final = 4
+"""A column is sparse if more than one of this many cells is empty."""
+_UNIQUE_PERCENT: Final = 90
+"""A column's texts are unique if the distinct ones number more than this share of its cells."""
+_NAME_AND_VALUE_COLUMNS: Final = 2
 
 
 @dataclass(slots=True)
@@ -155,7 +170,7 @@ class SensorSearch:
         self._trusts_choice = trusts_choice
         self._table, self._columns = table, columns
         self._headers = headers = {
-            value: words(table.header[value]) for value in values if columns.cells(value)
+            index: words(table.header[index]) for index in values if columns.cells(index)
         }
         self._texts = set(columns.mostly(_is_label, headers))
         self._measured = len(headers) - len(self._texts)
@@ -166,33 +181,36 @@ class SensorSearch:
             if all(map(str.isalnum, columns.cells(index)))
         }
         plain = {index for index, header in headers.items() if VALUE.fullmatch(header)}
-        self._texts -= set() if self._measured else plain
+        if not self._measured:
+            self._texts -= plain
         self._lacks_name = not is_chosen and bool(plain - self._texts)
 
     def find(
         self, first: Block, times: list[int], keys: list[int], declared: set[int | None]
     ) -> Sensors:
-        """Takes the columns that name series already, and those that options declare as values."""
+        """Returns the columns that name sensors.
+
+        `keys` name series already, and the options declare the columns in `declared` as values.
+        """
         candidates = set(filter(self._may_be_label, (self._texts | self._ids) - declared))
         numbers = [
-            header
-            for header in self._headers
-            if header not in self._texts and header not in self._ids
+            index for index in self._headers if index not in self._texts and index not in self._ids
         ]
-        rest = [number for number in numbers if number not in declared]
+        rest = [index for index in numbers if index not in declared]
         candidates.update(
             index for index in rest if self._may_number(index, is_first=index == numbers[0])
         )
         among = [
-            header
-            for header in self._headers
-            if header in candidates or (numbers[1:] and header not in declared)
+            index
+            for index in self._headers
+            if index in candidates or (numbers[1:] and index not in declared)
         ]
         # Every row has its sensor's number, while readings have gaps.
         among = [
             index
             for index in among
-            if index in candidates or 20 * first.columns[index].count("") <= len(first.lines)
+            if index in candidates
+            or _ROWS_PER_GAP_MIN * first.columns[index].count("") <= len(first.lines)
         ]
         telling = (
             telling_columns(first, times + keys, filter(self._may_be_label, among)) if among else []
@@ -276,12 +294,14 @@ class SensorSearch:
             len(counts.keys() - {""}) == 1
             and not (survey.clashes[index] or (is_named and 2 * counts[""] >= counts.total()))
         ):
-            if may_name_values and len(self._headers) == len(("name", "value")):
+            if may_name_values and len(self._headers) == _NAME_AND_VALUE_COLUMNS:
                 return _Role.POSSIBLE  # the next file may have another
             is_name = is_label or SAMPLE_CODE.fullmatch(max(counts, default=""))
             return _Role.ONE_NAME if is_named and is_name and len(counts) == 1 else _Role.VALUE
         is_row_id = _ROW_ID.fullmatch(header) and len(counts) == counts.total()
-        is_restless = is_state and 3 * survey.changes[index] > survey.rows >= _ROWS_MIN
+        is_restless = (
+            is_state and _RESTLESS_ONE_IN * survey.changes[index] > survey.rows >= _ROWS_MIN
+        )
         if (
             is_restless
             and not _is_state("", counts)
@@ -298,10 +318,12 @@ class SensorSearch:
         header = self._headers[index]
         is_text = index in self._texts
         # Autumn's repeated hour gives any column a few clashes.
-        has_clashes = survey.clashes[index] > (0 if header.endswith(" id") else survey.rows // 20)
+        has_clashes = survey.clashes[index] > (
+            0 if header.endswith(" id") else survey.rows // _EVIDENT_CLASHING_ONE_IN
+        )
         if (is_text and not self._trusts_choice) or has_clashes or index in self._ids:
             return True
-        is_restless = 3 * survey.changes[index] > survey.rows
+        is_restless = _RESTLESS_ONE_IN * survey.changes[index] > survey.rows
         # Readings follow a machine's state, and a few numbers take turns by chance.
         if is_text:
             may_interleave = not _VERDICT.search(header)
@@ -332,9 +354,9 @@ class SensorSearch:
             return _Role.SENSOR if is_named or is_proven else _Role.POSSIBLE
         if is_named and (is_text or index in self._ids):
             return _Role.LIKELY
-        has_clashes = 50 * survey.clashes[index] > survey.rows
+        has_clashes = _CLASHING_ONE_IN * survey.clashes[index] > survey.rows
         if is_text:
-            returns = 5 * survey.changes[index] > survey.rows
+            returns = _RETURNING_ONE_IN * survey.changes[index] > survey.rows
             may_name = not is_long or has_clashes or returns or survey.jumps(index)
         else:
             counts = survey.texts(index)
@@ -385,14 +407,16 @@ def ask_for_sensors(
 
 
 def _is_unique(counts: Counter[str]) -> bool:
-    return 2 * counts.total() >= _ROWS_MIN and 10 * len(counts) > 9 * counts.total()
+    has_enough_cells = 2 * counts.total() >= _ROWS_MIN
+    return has_enough_cells and 100 * len(counts) > _UNIQUE_PERCENT * counts.total()
 
 
 def _is_state(header: str, counts: Counter[str]) -> bool:
     """Every row has its sensor's name, while events and flags come and go."""
     names = [text for text in counts if form_of(text) not in (NUMBER, EMPTY)]
     is_sparse = (
-        4 * sum(count for text, count in counts.items() if form_of(text) == EMPTY) > counts.total()
+        _SPARSE_ONE_IN * sum(count for text, count in counts.items() if form_of(text) == EMPTY)
+        > counts.total()
     )
     others = [name for name in names if not _STATE_CELL.fullmatch(name)]
     is_wind = all(map(_COMPASS.fullmatch, others)) and (

@@ -129,7 +129,8 @@ def _clock_run(name: str, labels: Mapping[int, Sequence[str]]) -> Run | None:
     if min(ends) >= 0:
         ends = [a + (b - a) % DAY_MINUTES for a, b in zip(starts, ends, strict=True)]
         return run._replace(span=Span.INTERVALS, ends=ends)
-    starts[-1] += starts[-1] == DAY_MINUTES - 1 and starts[-2] != starts[-1] - 1  # 23:59
+    if starts[-1] == DAY_MINUTES - 1 and starts[-2] != starts[-1] - 1:
+        starts[-1] += 1  # 23:59 stands for midnight
     steps = {b - a for a, b in pairwise(sorted(set(starts)))}
     if len(steps) > 1 or (step := steps.pop()) * len(set(starts)) != DAY_MINUTES:
         return run

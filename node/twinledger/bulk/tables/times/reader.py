@@ -109,7 +109,7 @@ class TimeReader:
         values: Iterable[int] = (),
         is_one_series: bool = False,
     ) -> None:
-        """Takes the columns of times, and `keys_of`, which names the series of a block's rows.
+        """Prepares to read the columns of times. `keys_of` names the series of a block's rows.
 
         `first` is the table's first block, and `values` are its columns of values.
         With `is_one_series`, long numbers are microseconds.

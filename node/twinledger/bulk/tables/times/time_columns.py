@@ -497,7 +497,10 @@ class TimeFinder:
         return self._rises([], index) and not self._repeats([index])
 
     def _with_clocks(self, date: list[int]) -> list[list[int]]:
-        """The time of day must not be taken for a series, or all samples would be at midnight."""
+        """The time of day must not be taken for a series.
+
+        Otherwise all samples would be at midnight.
+        """
         clocks = self._clocks_for(date)
         midnight = MIDNIGHT.search("".join(self._columns.cells(date[0])[:1]))
         if midnight and midnight["utc"]:  # a whole time, unless the rows share it

@@ -25,7 +25,7 @@ class Zone:
     """
 
     def __init__(self, name: str) -> None:
-        """Takes a name such as Europe/Berlin or +01:00, or raises BAD_REQUEST."""
+        """Raises BAD_REQUEST unless `name` is a zone, such as Europe/Berlin or +01:00."""
         if (zone := read_table_zone(name)) is None:
             detail = f"--zone takes a zone such as Europe/Berlin or +01:00, not {quoted(name)}"
             raise LedgerError(Code.BAD_REQUEST, detail)

@@ -105,13 +105,13 @@ class Workbook:
         if len(candidates) == 1:
             return candidates[0]
         likely = sorted(candidates, key=lambda name: -self.sheets[name].cells)[:_ANSWERS_MAX]
-        every = FileAnswer("all sheets with data", {"sheet": ALL_SHEETS}, is_safe=True)
+        all_sheets_answer = FileAnswer("all sheets with data", {"sheet": ALL_SHEETS}, is_safe=True)
         advice = "--sheet '*' for all with data, or " * offers_all + "--sheet NAME"
         doubts = Doubts(self._name)
         doubts.add(
             f"it has the sheets {listed(map(argument, self.filled))}: add {advice}",
             "sheet",
-            answers=[every] * offers_all
+            answers=[all_sheets_answer] * offers_all
             + [
                 FileAnswer(
                     f"only {quoted(name)}, with {self.sheets[name].rows:,} rows", {"sheet": name}

@@ -88,7 +88,8 @@ class Chooser(NamedTuple):
     def _chosen(self, terms: SeriesTerms, new: Binding) -> Binding | Fault:
         asked, latest = self.privacy, terms.latest
         is_decided = bool(self.seen_height and asked.readers and terms.manages)
-        if terms.is_erased:  # or a nightly job would bring the erased samples back
+        # A nightly job must not bring the erased samples back.
+        if terms.is_erased:
             return ERASED
         if new.refusal:
             return refusal_of(new)

@@ -70,7 +70,9 @@ async def send_corrections(
                 raise error_of(target, twin_id, series)
             fitted = await _fitted(writer, target, series, change)
             notes.append((target, correction_note(fitted, reason)))
-        for parcel in () if dry_run else _parcels(known, twin_id, series, notes):
+        if dry_run:
+            return receipts
+        for parcel in _parcels(known, twin_id, series, notes):
             if not await commit_parcels(writer, [parcel], send, 0, timeout_seconds):
                 break
             del left[: sum(len(leaf.notes) for leaf in parcel.leaves)]

@@ -5,7 +5,8 @@
       `---- bind <---'                        |
       `------------ the terms have changed <--'
 
-After any error, `left` returns all that is neither recorded nor refused.
+The *terms* of a series are its bindings (readers and retention), the writer's rights and its model.
+After any error, `take_remaining` returns all that is neither recorded nor refused.
 """
 
 import time
@@ -47,11 +48,12 @@ class PrivateCourier:
     """The private samples of one task.
 
     Attributes:
-        terms: The terms of their series.
+        terms: The bindings (readers and retention), rights and models of their series, as last
+            read from the ledger.
         runs: Samples to send, checked as public ones are. No two share an hour of a series.
         parcels: The samples that are sorted into segments. The first parcel may be in flight.
         refused: The samples that will not be sent. The caller empties it.
-        binds: The operations that `check` found necessary.
+        binds: The operations that `prepare` found necessary.
     """
 
     def __init__(
@@ -63,7 +65,18 @@ class PrivateCourier:
         seen_height: int | None = 0,
         is_strict: bool = False,
     ) -> None:
-        """Takes `Chooser.seen_height`, or None for the present. If strict, a refusal is raised."""
+        """Starts with empty queues.
+
+        Args:
+            writer: Plans, signs and sends the transactions.
+            privacy: The readers, retention and copies that the caller asks for.
+            timeout_seconds: The timeout of the calls to nodes.
+            seen_height: The height whose erasures the caller knew of when it named the readers.
+                A positive height is that of an earlier read, such as an import's comparison.
+                None stands for the height of the first `read_terms`. 0 means that the readers are
+                a standing setting, as a batcher's are, which was chosen in view of no erasure.
+            is_strict: Whether to raise a refusal instead of adding it to `refused`.
+        """
         self._writer = writer
         self._privacy = privacy
         self._seconds = timeout_seconds
@@ -74,7 +87,7 @@ class PrivateCourier:
         self._failures_end_at = 0.0
         self._binder = Binder(writer, timeout_seconds)
         self._sorter: Sorter | None = None
-        """That of the last check, if it waits for `binds`."""
+        """The sorter of the last `prepare`, if its samples wait for `binds`."""
         self._legs = LegScreen(writer.session, timeout_seconds)
         self._note = lru_cache(1024)(lambda finding: warn([finding], may_raise=False))
         self.terms: KnownTerms = KnownTerms(
@@ -96,7 +109,7 @@ class PrivateCourier:
         }
 
     async def read_terms(self, wanted: Wanted) -> None:
-        """Reads the terms of the `wanted` series, as `check` needs them."""
+        """Reads the terms of the `wanted` series, as `prepare` needs them."""
         session, terms = self._writer.session, self.terms
         if self._privacy.is_asked:
             await require_private_series(session, self._seconds)
@@ -111,7 +124,7 @@ class PrivateCourier:
         seen_height = self._seen_height or 0
         return Chooser(self._privacy, self._member, subjects, seen_height, self._is_stream)
 
-    async def check(self, weight_max: int = WEIGHT_MAX) -> Sorter:
+    async def prepare(self, weight_max: int = WEIGHT_MAX) -> Sorter:
         """Turns `runs` into parcels and refusals, unless there are `binds`. It sends nothing.
 
         If strict, it simulates the first transaction of `binds`, which has all those of a call.
@@ -144,7 +157,7 @@ class PrivateCourier:
                 Refusal(run, failures[run.key]) for run in self.runs if run.key in failed
             ]
             self.runs = [run for run in self.runs if run.key not in failed]
-            return await self.check(weight_max)
+            return await self.prepare(weight_max)
         for note in [*sorter.notes, *await self._notes_of_bindings()][:_NOTES_MAX]:
             self._note(note)
         if not self.binds:
@@ -162,7 +175,7 @@ class PrivateCourier:
         return notes
 
     async def deliver(self, send: SendRuns, *, together: bool = False) -> None:
-        """After `check`, binds and sends until nothing is left; if `together`, all or nothing."""
+        """After `prepare`, binds and sends until nothing is left; if `together`, all or nothing."""
         attempts, weight_max = 0, WEIGHT_MAX
         if together and self._sorter:
             _require_together(len([*self._sorter.parcels()]))
@@ -178,13 +191,13 @@ class PrivateCourier:
             if (attempts := attempts + 1) > ATTEMPTS_MAX:
                 raise LedgerError(Code.COLLECTION_CHANGED, "the twins keep changing")
             await self.reread()
-            await self.check(weight_max)
+            await self.prepare(weight_max)
         if time.monotonic() > self._failures_end_at:
             self._failures = {}
 
     async def reread(self) -> None:
         """Makes `runs` of all that is left, and reads their terms."""
-        runs = joined(self.left())
+        runs = joined(self.take_remaining())
         self.runs = [*runs.values()]
         await self.read_terms(by_twin(runs))
 
@@ -220,7 +233,7 @@ class PrivateCourier:
             run for parcel in parcels if parcel.binding.collection == first for run in parcel.runs
         ]
 
-    def left(self) -> list[Run]:
+    def take_remaining(self) -> list[Run]:
         """Empties the queue, and returns its samples. The samples of one hour keep their order."""
         runs = [*(run for parcel in self.parcels for run in parcel.runs), *self.runs]
         self.parcels = deque()

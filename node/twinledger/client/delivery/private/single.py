@@ -66,9 +66,9 @@ class PrivateWrite:
         for value in (value for value in samples.values if type(value) in (list, dict)):
             from_wire(to_message(value), self._writer.session.limits)
         check_samples(self._names[1], min(samples.times_us), samples.values)
-        self._courier.left()
+        self._courier.take_remaining()
         self._courier.runs = [Run(*self._names, samples, ())]
-        parcels = [*(await self._courier.check()).parcels()]
+        parcels = [*(await self._courier.prepare()).parcels()]
         self._samples = {self._names[1]: samples}
         if dry_run:
             async with checked_times(

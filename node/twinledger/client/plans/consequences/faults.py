@@ -63,9 +63,9 @@ def faults(excerpt: Excerpt, running: Collection[tuple[str, str]]) -> Iterator[F
         if twin.is_retired:
             continue
         for rule in book.rules_of(twin.facts).values():
-            bound = _Bound(excerpt, rule, twin)
-            yield from bound.misfits(model_of)
-            yield from bound.obstacles(is_running=(rule.id, twin_id) in running)
+            bound_rule = _Bound(excerpt, rule, twin)
+            yield from bound_rule.misfits(model_of)
+            yield from bound_rule.obstacles(is_running=(rule.id, twin_id) in running)
         yield from _of_sign_offs(excerpt, twin, gone)
         yield from _of_writers(excerpt, twin, gone)
 
@@ -297,7 +297,9 @@ def _of_writers(excerpt: Excerpt, twin: TwinState, gone: set[str]) -> Iterator[F
     """Yields the devices that may not go on recording. A person would see the refusal."""
     access = excerpt.access(twin.facts)
     twin_id = twin.facts.id
-    for path, name in () if twin.hides_policy else twin.writers.items():
+    if twin.hides_policy:
+        return
+    for path, name in twin.writers.items():
         device = excerpt.identities.get(name)
         if device is None or name in gone or device.role is not Role.DEVICE:
             continue

@@ -65,9 +65,9 @@ class PrivatePart:
 
     async def corrections(self, public: list[Correction], times_us: range) -> list[Correction]:
         """Returns all corrections of a range by hour, each with only its changes in the range."""
-        every = [*public]
+        all_corrections = [*public]
         async for page in self._pages.read(*_whole_hours(times_us), "totals"):
-            every += [
+            all_corrections += [
                 replace(correction, changes=changes)
                 for correction in page.corrections
                 if (
@@ -77,7 +77,9 @@ class PrivatePart:
                 )
             ]
         self._gaps_of_list(times_us, has_public=bool(public))
-        return sorted(every, key=lambda correction: hour_of(correction.changes[0].time_us))
+        return sorted(
+            all_corrections, key=lambda correction: hour_of(correction.changes[0].time_us)
+        )
 
     async def totals(self, public: Totals) -> Totals:
         """Returns the totals of the same range as the public ones."""

@@ -1,4 +1,7 @@
-"""Checks that an excerpt is of a committed segment, and that its leaves are of the right series."""
+"""Checks that the leaves of an excerpt are of the right twin and series, and converts gaps.
+
+The caller must check that the excerpt's segment is committed.
+"""
 
 from dataclasses import replace
 from typing import Final, NamedTuple, cast

@@ -128,10 +128,10 @@ class HolderCalls:
 
     async def _nodes(self, readers: list[str]) -> list[RemoteNode]:
         own = self._holders.nodes(())
-        every = [node for group in self.session.nodes.by_address() for node in group]
+        all_nodes = [node for group in self.session.nodes.by_address() for node in group]
         others = [
             remote_node
-            for remote_node in every
+            for remote_node in all_nodes
             if is_holder(readers, self._holders.member(remote_node))
         ]
         if nodes := dict.fromkeys(own + others):

@@ -92,7 +92,8 @@ class _Reading:
             private_series.number: private_series for private_series in self.twin.private_series
         }
         samples = {}
-        for excerpt in () if self.is_past else response.segments[: len(records)]:
+        excerpts = [] if self.is_past else response.segments[: len(records)]
+        for excerpt in excerpts:
             segment = Segment(
                 excerpt.collection, excerpt.day, SegmentEntry.decode(0, excerpt.entry)
             )

@@ -66,8 +66,8 @@ class _Arrived:
             )
         gaps = {name: merged(gaps) for name, gaps in self.gaps.items() if gaps}
         if gaps:
-            every = merged(gap for series_gaps in gaps.values() for gap in series_gaps)
-            warn_of_gaps(twin_id, abbreviated_list(gaps), every, may_raise=False)
+            all_gaps = merged(gap for series_gaps in gaps.values() for gap in series_gaps)
+            warn_of_gaps(twin_id, abbreviated_list(gaps), all_gaps, may_raise=False)
         if record.record.batches or gaps:
             yield replace(notice, twin_id=twin_id, operation=record, _gaps=gaps)
         for name, corrections in self.corrections.items():

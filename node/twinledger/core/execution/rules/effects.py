@@ -82,7 +82,7 @@ class Effects:
         events: list[Event],
         budget: Budget,
     ) -> None:
-        """Takes the state before the transaction, its last context, and its events to add to."""
+        """Starts from the state before the transaction and its last context; adds to its events."""
         self.budget = budget
         self.effects: Final[list[bytes]] = []
         self.refusals: Final[list[Refusal]] = []
@@ -393,7 +393,8 @@ class Effects:
             time_us, advice = self._judge_mend(state, subject, rule, inputs, moments, time_us)
         if time_us is None:
             return
-        # Terms excuse nothing, or an owner could break one part of them to get around the rest.
+        # Terms excuse nothing. Otherwise an owner could break one part of them to get around the
+        # rest.
         may_be_excused = earlier is not None and not rule.has_terms
         if may_be_excused and not self.held(before, inputs, subject, rule, when_new=True):
             return

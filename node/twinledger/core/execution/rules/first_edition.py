@@ -30,7 +30,7 @@ class FirstTurn:
         subject: TwinWithRules,
         rule: ActiveRule,
     ) -> None:
-        """Takes the state before the transaction and its draft as `states`."""
+        """`states` are the state before the transaction and the transaction's draft."""
         self._own: Final = own
         self._context: Final = context
         self._done: Final = done

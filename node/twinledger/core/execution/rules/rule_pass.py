@@ -89,7 +89,7 @@ class RulePass:
         events: list[Event],
         budget: Budget,
     ) -> None:
-        """Takes the state before the transaction, its last context, and its events to add to."""
+        """Starts from the state before the transaction and its last context; adds to its events."""
         self.done: Final = Effects(own, book, before, context, events, budget)
         self.failed_operation = context.operation_index
         self._own: Final = own

@@ -214,7 +214,7 @@ class Turn:
         rule: ActiveRule,
         second: Edition2Clauses,
     ) -> None:
-        """Takes the state before the transaction and its draft as `states`."""
+        """`states` are the state before the transaction and the transaction's draft."""
         self.firings: Final[list[Firing]] = []
         self._own: Final = own
         self._context: Final = context

@@ -1,4 +1,4 @@
-"""An entry of the catalogue, and short names for the gRPC statuses."""
+"""An entry of the catalogue of errors, and short names for the gRPC statuses."""
 
 from dataclasses import dataclass
 from typing import NamedTuple

@@ -81,7 +81,8 @@ class Grammar:
     def short_name(self, name: str) -> str:
         """Returns a name that fits: the words of this one, or its two ends, and a digest of it.
 
-        The result must never change, or a file that is imported again would begin new series.
+        The result must never change. Otherwise a file that is imported again would begin new
+        series.
         """
         if flaw := flaw_of(name, is_prefix=False):
             raise LedgerError(self._code, f"{excerpt(name)} {flaw}")

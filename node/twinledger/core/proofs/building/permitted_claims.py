@@ -186,7 +186,9 @@ class PermittedClaims:
 
     def _require_public(self, named: Iterable[tuple[str, str]], request: Any) -> None:
         """Refuses a file that would pass for all of a private series. Bare claims serve reads."""
-        for twin_id, series in () if self.builder.under_size else named:
+        if self.builder.under_size:
+            return
+        for twin_id, series in named:
             record = find_private_series(self.visibility.visibility.state, twin_id, series)
             height = _height(request)
             if record and (height is None or record.bindings[0].begun <= height):

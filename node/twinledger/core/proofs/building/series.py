@@ -103,7 +103,7 @@ class SeriesDraft:
         name: tuple[TwinId, str],
         height: int | None,
     ) -> None:
-        """Takes the newest state, and the twin with the name of its series.
+        """Starts from the newest state, a twin and the name of its series.
 
         Raises:
             LedgerError: SERIES_NOT_BOUND if it was not private then; HEIGHT_NOT_REACHED, PRUNED.
@@ -153,14 +153,14 @@ class SeriesDraft:
                 PROOF_TOO_LARGE, BAD_REQUEST.
         """
         scope.check()
-        every = list(scope.spans(self.record, self.number))
-        kept = [span for span in every if not span.binding.erased]
+        all_spans = list(scope.spans(self.record, self.number))
+        kept = [span for span in all_spans if not span.binding.erased]
         spans = [
             span for span in kept if span.number not in hidden and self.source.reads(span.slot)
         ]
         withheld = tuple([span.number for span in kept if span not in spans])
         has_public = with_public and self._show_public(scope)
-        if every and not has_public and all(map(self._has_expired, spans)):
+        if all_spans and not has_public and all(map(self._has_expired, spans)):
             hides = any(
                 span.number in withheld and span.from_us < span.hides_to_us for span in kept
             )

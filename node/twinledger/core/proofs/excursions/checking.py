@@ -83,11 +83,11 @@ def read_excursion(claim: ExcursionClaim, head: Checkpoint) -> Excursion:
     earliest_us = min((us for us, _ in readings.current), default=claim.from_us)
     start_us = first.start_us if first else earliest_us
     with errors_as(Code.PROOF_STATE):
-        bound = [*_bindings(claim, version, records, heads)]
+        rule_bindings = [*_bindings(claim, version, records, heads)]
     height = readings.height_before(start_us, start_us + 1)
     in_force = (
         origin
-        for state, origin in bound
+        for state, origin in rule_bindings
         if state.header.height == height or _spans(origin, state, records, start_us, start_us)
     )
     since = min(in_force, key=lambda state: state.height, default=None)

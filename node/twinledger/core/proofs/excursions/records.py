@@ -79,14 +79,14 @@ class Records:
         headers = [check_included(head, receipts.block) for receipts in claim.blocks]
         with errors_as(Code.PROOF_TRANSACTION):
             check_ascending([*(header.height for header in headers), self.last.header.height + 1])
-            every = [*_events(claim, headers)]
+            all_events = [*_events(claim, headers)]
         self.events = [
             happened
-            for happened in every
+            for happened in all_events
             if happened.event.subject == claim.id and happened.event.version
         ]
-        self.operations = [happened.applied for happened in every if happened.applied]
-        subjects = {word for happened in every for word in happened.event.subject.split()}
+        self.operations = [happened.applied for happened in all_events if happened.applied]
+        subjects = {word for happened in all_events for word in happened.event.subject.split()}
         self.others = sorted(subjects - {claim.id, claim.rule})
 
     @property

@@ -55,7 +55,7 @@ class Gap:
         to_us: Its end, which is excluded.
         author: Who sent what is missing or refused, or who disputes; else empty.
         code: The error code of a refusal, or MISSING_EXTRA from a mirror; else empty.
-        is_makers_word: Whether only the maker of a proof says that this is the reason.
+        is_makers_word: Whether the reason is unverified: only the maker of a proof states it.
     """
 
     kind: GapKind

@@ -107,7 +107,8 @@ def recount(state: StateDraft, operation: RecountSamples, context: Context) -> E
     path = state_keys.series_leaf_key(hour.series)
     if author.role is Role.AUDITOR:
         raise LedgerError(Code.ACCESS_DENIED, f"{author.identity} is an auditor, who never writes")
-    if not guard.shows(path):  # or the outcome would confirm guessed samples
+    # The outcome must not confirm guessed samples to an author who may not read them.
+    if not guard.shows(path):
         detail = f"to correct {guard.part(path)}, {author.identity} must be allowed to read it"
         raise LedgerError(Code.ACCESS_DENIED, detail)
     key = recount_key(hour, author.identity)

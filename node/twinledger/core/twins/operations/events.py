@@ -83,10 +83,12 @@ def close_alarm(state: StateDraft, operation: operation_pb2.CloseAlarm, context:
     Guard.of(state, twin, context).require(Permission.WRITE, (f"{EVENTS}/{operation.name}",), None)
     if protection:
         require_consent(state, protection.to_close(operation.name), context)
-    if not 1 <= operation.through_version <= twin.version:  # or it would close future alarms
+    # A version that does not exist yet would close future alarms.
+    if not 1 <= operation.through_version <= twin.version:
         detail = f"{twin.twin_id} has had no version {operation.through_version}"
         raise LedgerError(Code.VERSION_MISMATCH, detail)
-    if operation.name in NOTICES and not context.rebuilding:  # or no party might ever see them
+    # If one party could close a notice alone, the others might never see it.
+    if operation.name in NOTICES and not context.rebuilding:
         require_all_parties(state, twin, context, f"this closes {operation.name} of {twin.twin_id}")
     return store_update(state, twin, context, EventKind.ALARM_CLOSED)
 

@@ -207,7 +207,7 @@ class PutPaths:
     """The paths that the operations of one transaction make private."""
 
     def __init__(self, puts: Iterable[tuple[str, str]]) -> None:
-        """Takes the twin and the path of each put."""
+        """`puts` has the twin and the path of each put."""
         self._paths = {f"{twin_id}/{path}" for twin_id, path in puts}
         self._above: set[str] = set()
         for path in self._paths:

@@ -155,7 +155,8 @@ def _require_rights(guard: Guard, operation: MigrateTwin) -> None:
     """Checks the authors' rights. After that, a refusal may say anything about the twin."""
     guard.require(Permission.ADMINISTER, (WHOLE_TWIN,), operation.expected_version)
     first = guard.authors[0]
-    if not guard.access.reads_all(first):  # or a model could be used to guess a hidden value
+    # Without this check, a model could be used to guess a hidden value.
+    if not guard.access.reads_all(first):
         detail = f"to migrate {operation.twin_id}, {first.identity} must be allowed to read it all"
         raise LedgerError(Code.ACCESS_DENIED, detail)
     guard.require(Permission.WRITE, [change.rule_path for change in operation.changes], None)

@@ -147,10 +147,10 @@ class _Edit:
 
     def _charge(self, rules: list[str]) -> None:
         state, twin_id = self.state, self.twin.twin_id
-        every = [
+        all_bindings = [
             binding for series in self.before.values() if series for binding in series.bindings
         ]
-        named = {(binding.owner, binding.readers, binding.keep_days) for binding in every}
+        named = {(binding.owner, binding.readers, binding.keep_days) for binding in all_bindings}
         work = changing.COLLECTION_WORK * (len(self.private.collections) + 2 * len(named))
         work += changing.record_work(state, bindings.private_twin_key(twin_id))
         for name in self.before:
@@ -337,7 +337,8 @@ def _check_changed(
 def _check_replaced(edit: _Edit, name: str, message: BindSeries) -> None:
     if (series := edit.before[name]) is None:
         return
-    if 0 < message.as_of < series.origin.height:  # or it could bring a removed reader back
+    # An outdated request could bring a removed reader back.
+    if 0 < message.as_of < series.origin.height:
         detail = f"{edit.part(name)} has changed since block {message.as_of}"
         raise LedgerError(Code.COLLECTION_CHANGED, detail)
     if (current := series.current) and not message.replaces:
@@ -502,7 +503,8 @@ def unshare(state: StateDraft, message: UnshareSeries, context: Context) -> Even
             removed = (*binding.removed, *[(reader, height) for reader in sorted(gone)])
             after[position] = replace(kept, closed=binding.closed or height, removed=removed)
             room = 2 * BINDINGS_MAX if binding.sold else most
-            if binding.custodian and binding.ended:  # or a box's old legs would take all the room
+            # A box's old legs must not take all the room.
+            if binding.custodian and binding.ended:
                 room = legs.BINDINGS_MAX * (position >= len(series.bindings) - legs.PAST_MAX)
             if has_room and not binding.closed and len(after) < room:
                 after += _successor(edit, kept, after[position].present_readers)

@@ -105,7 +105,10 @@ def _read_offer(operation: rule_pb2.AddRule, definition: Definition, context: Co
 
 
 def _require_members(named: Iterable[str], context: Context) -> None:
-    """Raises MEMBER_NOT_FOUND, or whoever joins under a mistyped name would be meant."""
+    """Raises MEMBER_NOT_FOUND for an unknown name.
+
+    A mistyped name must not come to mean whoever joins under that name later.
+    """
     members = {str(member.name) for member in context.agreed.members}
     for member in named:
         if member not in members:

@@ -67,24 +67,26 @@ def exposed_value(
     state: CountedState, operations: Sequence[ParsedOperation], member: str, *, is_public: bool
 ) -> ExposingOperation | None:
     """Returns the first such value in a transaction of a member, whether or not that succeeds."""
-    every = [*with_asked(operations)]
+    all_operations = [*with_asked(operations)]
     course = _Course(state, member)
     binds = [
         parsed_operation.value
-        for _, parsed_operation in every
+        for _, parsed_operation in all_operations
         if parsed_operation.kind.message is BindSeries
     ]
-    bound = {(bind.twin_id, name) for bind in binds for name in bind.series}
-    for index, operation in every:
+    newly_private = {(bind.twin_id, name) for bind in binds for name in bind.series}
+    for index, operation in all_operations:
         course.take(operation.kind.message, operation.value)
         is_record = operation.kind.message is Record
         for name in sampled_series(operation) if is_record or not is_public else ():
             twin_id = operation.value.twin_id
-            if (twin_id, name) in bound or course.is_private(twin_id, name):
+            if (twin_id, name) in newly_private or course.is_private(twin_id, name):
                 advice = f", and this would correct it in public. {exposure.HOW_TO_PUBLISH}"
                 return ExposingOperation(index, f"{name} of {twin_id}{'' if is_record else advice}")
-    names = exposure.PutPaths(bound)
-    for value in () if is_public else exposure.plain_values(operations):
+    names = exposure.PutPaths(newly_private)
+    if is_public:
+        return None
+    for value in exposure.plain_values(operations):
         if has_private_name(state, value) or (
             names.meets(value.twin_id, value.change.path) and not exposure.is_public(state, value)
         ):

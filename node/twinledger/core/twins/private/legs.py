@@ -49,13 +49,13 @@ def resolved(named: Iterable[str], owner: str, custodian: str) -> tuple[str, ...
     return tuple(sorted(readers))
 
 
-def legs_left(series: PrivateSeries, every: Iterable[PrivateSeries]) -> int | None:
+def legs_left(series: PrivateSeries, all_series: Iterable[PrivateSeries]) -> int | None:
     """Returns how many more custodians are sure to get a leg; None if the readers name none."""
     if series.current is None or not series.current.named:
         return None
     collections = {
         binding.collection
-        for private_series in every
+        for private_series in all_series
         for binding in private_series.bindings
         if not binding.sold
     }
@@ -175,9 +175,8 @@ class _LegCutter:
                 or old_binding.to_us <= max(old_binding.from_us, self._entry.since_us)
             ):
                 continue
-            if old_binding.sold and not self._is_signed_by(
-                old_binding.custodian
-            ):  # or a buyer could take the leg
+            # Without the custodian's signature, a buyer could take the leg.
+            if old_binding.sold and not self._is_signed_by(old_binding.custodian):
                 continue
             after[position], parts = self._parts(old_binding, self._entry.receiver)
             if not (has_room and self._fits(after, parts, BINDINGS_MAX, _COLLECTIONS_MAX)):

@@ -234,7 +234,8 @@ class Mend:
             month = self._key(time_us, 0)
             totals = find_totals(self._state, month)
             time_us = month.period.to_us
-            months += [totals] if totals is not None and totals.samples else []
+            if totals is not None and totals.samples:
+                months.append(totals)
         if any(month.numbers < month.samples for month in months):
             return False  # the rule may let it begin anew after a dropout
         least = min(month.min for month in months)

@@ -32,7 +32,7 @@ class Arrivals:
     """
 
     def __init__(self, batches: list[Detail], latest_us: int, final_us: int) -> None:
-        """Takes the batches in their order. `final_us` is the series' latest time afterwards."""
+        """`batches` are in their order. `final_us` is the series' latest time afterwards."""
         fresh = _NO_SAMPLES
         late = _NO_SAMPLES
         is_corrected = False
@@ -133,7 +133,7 @@ class Moments:
     """
 
     def __init__(self, present: Read, earlier: Read, budget: Budget) -> None:
-        """Takes the twin after and before the transaction."""
+        """`present` reads the twin after the transaction, and `earlier` reads it before."""
         self.next_us = NO_TIME
         self.is_first = True
         self.is_resting = False

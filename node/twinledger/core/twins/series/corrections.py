@@ -131,7 +131,7 @@ class Corrector:
     def __init__(
         self, changes: Sequence[SampleChange], pending: Iterable[int] | None = None
     ) -> None:
-        """Takes the changes, and the positions of those that still wait; by default all do."""
+        """Starts with the changes and the positions of those that still wait; by default all do."""
         self._changes = changes
         self._waiting = defaultdict[int, dict[bytes, deque[int]]](dict)
         for position in range(len(changes)) if pending is None else pending:

@@ -222,9 +222,11 @@ class _Property:
         self.undone = undone
         self.stated = stated
         self._new = new
-        every = thing.twin.properties if thing.twin else ()
+        all_properties = thing.twin.properties if thing.twin else ()
         own = (
-            stored for stored in every if (stored.section, stored.path) == (Section.REPORTED, path)
+            stored
+            for stored in all_properties
+            if (stored.section, stored.path) == (Section.REPORTED, path)
         )
         self._stored = next(own, None)
 

@@ -104,7 +104,8 @@ class Shipments:
                     break
         for approval in known.values():
             is_own = member_of(approval.asked.identity) == self._member
-            self._open_count += is_own and approval.status is ApprovalStatus.OPEN
+            if is_own and approval.status is ApprovalStatus.OPEN:
+                self._open_count += 1
             # An acceptance must not sign anything else.
             if all(operation.HasField("hand_over") for operation in approval.operations):
                 for move in (operation.hand_over for operation in approval.operations):
@@ -229,7 +230,8 @@ class Shipments:
         await self._check_parts(client, offer, parts, comparison)
         self._offers[twin_id] = offer
         what = twin_name(twin_id) + (f" with {plural(len(parts), 'part')}" if parts else "")
-        what += " with its parts" if custody is None and twin_id in self._arriving else ""
+        if custody is None and twin_id in self._arriving:
+            what += " with its parts"
         when = moment(event.time_us)
         self._lines.append(f"you offer {what} to {receiver} as of {when}; {receiver} must accept")
 

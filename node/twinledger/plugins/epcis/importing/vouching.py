@@ -182,8 +182,10 @@ class WritersByTwin:
             thing.id: Writers(thing.recorded) for thing in things if thing.id not in self._writers
         }
         self._writers |= new
-        every = (self._things[twin_id].twin for twin_id, writers in new.items() if writers.doubted)
-        twins = {twin.id: twin for twin in every if twin}
+        doubted_twins = (
+            self._things[twin_id].twin for twin_id, writers in new.items() if writers.doubted
+        )
+        twins = {twin.id: twin for twin in doubted_twins if twin}
         await for_each(
             twins, lambda twin_id: new[twin_id].read(self._client, self._origins, twins[twin_id])
         )

@@ -132,13 +132,13 @@ class SeriesComparison:
 
         async def read(twin_id: str) -> None:
             twin = as_complete_twin(self._comparison.existing.get(twin_id))
-            bound = (
+            private_names = (
                 {private_series.name for private_series in twin.private_series} if twin else set()
             )
-            for bound_series in (
-                candidate for candidate in series[twin_id] if candidate.name in bound
+            for planned_series in (
+                candidate for candidate in series[twin_id] if candidate.name in private_names
             ):
-                await self._read(bound_series)
+                await self._read(planned_series)
 
         await for_each(series, read)
         for touched in chain.from_iterable(series.values()):

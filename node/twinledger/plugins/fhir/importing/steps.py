@@ -175,10 +175,11 @@ class FhirImport(FormatPlanner):
             twin_id for located in self._located for twin_id in (located.twin_id, *located.others)
         } - {""}
         named = (self._register.patients_of(located.entry.resource) for located in self._located)
-        every = twin_ids.union(*named)  # of these it only matters whether they are erased
-        twins = await existing_twins(client.reads, every, every, lambda _: None)
+        all_twin_ids = twin_ids.union(*named)  # of these it only matters whether they are erased
+        twins = await existing_twins(client.reads, all_twin_ids, all_twin_ids, lambda _: None)
         dossiers = {
-            twin_id: Dossier(twin_id, as_complete_twin(twins.get(twin_id))) for twin_id in every
+            twin_id: Dossier(twin_id, as_complete_twin(twins.get(twin_id)))
+            for twin_id in all_twin_ids
         }
         await for_each(
             twin_ids & twins.keys(),

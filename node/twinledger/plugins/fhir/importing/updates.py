@@ -11,7 +11,7 @@ from twinledger.bulk.importing.delivery import Delivery
 from twinledger.bulk.importing.format_planner import Client
 from twinledger.client import operations
 from twinledger.client.content.opening import Opener
-from twinledger.client.content.staging import Source, Stager, Terms, value_sources
+from twinledger.client.content.staging import Source, Stager, StagingOptions, value_sources
 from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import Twin
@@ -77,7 +77,7 @@ async def send_update(
     puts = list[Operation]()
     for readers, own in sources.items():
         puts += await stager.stage(
-            twin_id, own, Terms(readers, update.copies, None, None, timeout_seconds)
+            twin_id, own, StagingOptions(readers, update.copies, None, None, timeout_seconds)
         )
     version = update.twin.version if update.twin else 1
     for transaction in _packed(puts, limits):
@@ -120,8 +120,8 @@ async def destroy_leftovers(
     for transaction in _packed(erasures, client.session.limits):
         await _commit(client, twin_id, version, transaction, timeout_seconds)
         version += len(transaction)
-    terms = Terms(log.readers, copies, None, None, timeout_seconds)
-    changes = await Stager(client.writer, opener).stage(twin_id, [*log.sources()], terms)
+    options = StagingOptions(log.readers, copies, None, None, timeout_seconds)
+    changes = await Stager(client.writer, opener).stage(twin_id, [*log.sources()], options)
     changes += (operations.erase_content(twin_id, path) for path in log.discarded)
     return await _commit(client, twin_id, version, changes, timeout_seconds)
 

@@ -42,7 +42,8 @@ async def check_erasure(change: ContentChange) -> None:
     if name.startswith(TOP) and await search.keeps_moved_number(twin, name.removeprefix(TOP)):
         warn(findings("STILL_STORED", [_SERIES_ALONE], twin=twin.id))
         return
-    for folder, copy in _copies(twin, name):
+    if first_copy := next(_copies(twin, name), None):
+        folder, copy = first_copy
         detail = f"{copy.path} has the same data as {name}, and would stay"
         step = f"Erase all {folder}: {erasure_step(twin.id, folder)}."
         raise LedgerError(Code.BAD_REQUEST, detail, next_step=step)

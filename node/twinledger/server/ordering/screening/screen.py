@@ -150,7 +150,7 @@ class Screening:
         unknown = [item for item in certain if not self._is_known_plain(item, puts)]
         if not (doubtful or unknown):
             return {}
-        # Before the disk is read, or a twin that is created meanwhile would be in neither.
+        # Before the disk is read. Otherwise a twin that is created meanwhile would be in neither.
         awaited = self._creations.awaited(item.transaction for item in prepared if item.transaction)
         suspects = doubtful + await self._suspects(unknown, puts, awaited, party)
         if not suspects:
@@ -301,7 +301,8 @@ class Screening:
         else:
             async with self._threads.turn(party):
                 suspects = await asyncio.to_thread(read)
-        if blocks == self.progress.blocks:  # or a twin may have got private data since it was read
+        # Remember it only if no block came meanwhile, which may have given a twin private data.
+        if blocks == self.progress.blocks:
             self._known.update(learnt)
             self._series.remember(learnt.without_series)
         return suspects

@@ -34,7 +34,10 @@ PAGE_COST: Final = 400_000
 FILE_COST: Final = 1_000
 """Opening a file and proving one of its leaves takes as long as reading this many samples."""
 _PIECE_SECONDS: Final = 3.0
-"""On a busy machine a piece ends early, or its caller would give up and ask for the same again."""
+"""On a busy machine a piece ends early.
+
+Otherwise its caller would give up and ask for the same again.
+"""
 _HOUR_BYTES_MAX: Final = 60 << 20
 """A leaf cannot be cut, so one hour may nearly fill a message."""
 _LINK_COST: Final = 4
@@ -90,8 +93,8 @@ def series_page(permitted: PermittedClaims, files: ReadableFiles, request: Any) 
     spans = list[Span]()
     for name in several or [asked.series]:
         record = bindings.find_private_series(state, twin_id, names.path(name, PATH_DEPTH_MAX))
-        every = scope.spans(record, twin.number) if twin and record else ()
-        spans += [span for span in every if files.gives(twin_id, name, span.binding)]
+        all_spans = scope.spans(record, twin.number) if twin and record else ()
+        spans += [span for span in all_spans if files.gives(twin_id, name, span.binding)]
     spans.sort(key=lambda span: span.slot)
     if request.page.only_number:
         if twin is None or not spans:

@@ -142,7 +142,8 @@ class SeriesReads:
                 return read(ReadableFiles(held, visibility_of(caller, state), lacking))
 
         if caller.record.member != held.holdings.member or held.holdings.is_restored:
-            await held.holdings.fresh()  # or a former reader could look for a node that lags
+            # A former reader must not be able to read from a node that lags.
+            await held.holdings.fresh()
         with suppress_codes(*_NOT_HERE):  # a file was replaced while it was read
             result = await self.threads.run(caller.sender, on_state)
             if not lacking:

@@ -188,12 +188,12 @@ class _Alarms:
 def _add_alarms(
     condition: pb.TwinCondition, alarms: _Alarms, viewer: Visibility[StateView]
 ) -> None:
-    every = [*alarms.by_name.values()]
+    all_alarms = [*alarms.by_name.values()]
     twin_id = TwinId(condition.twin_id)
-    readable = [alarm for alarm in every if viewer.reads(twin_id, f"{EVENTS}/{alarm.name}")]
+    readable = [alarm for alarm in all_alarms if viewer.reads(twin_id, f"{EVENTS}/{alarm.name}")]
     condition.alarms.extend(sorted(readable[:_NAMES_MAX], key=lambda alarm: alarm.name))
-    condition.has_hidden_alarms = len(condition.alarms) < len(every)
-    condition.alarm_height = max((alarm.height for alarm in every), default=0)
+    condition.has_hidden_alarms = len(condition.alarms) < len(all_alarms)
+    condition.alarm_height = max((alarm.height for alarm in all_alarms), default=0)
     condition.unchecked_before_us = alarms.unchecked_before_us
     condition.has_mirror_alarms = alarms.may_lack_some
 

@@ -1,9 +1,10 @@
 """Copies the files of a content store into a backup, also while its node runs, and back.
 
 A backup has the store's two folders. It follows the store: what the node has destroyed is destroyed
-there too. A lost or replaced disk must not pass for that, so each folder has the store's random
-name, and a backup follows only the store from which it was begun. Nor must a lost item, so each
-gets a mark in the store, which only its destruction removes.
+there too. A lost or replaced disk must not be mistaken for such a destruction, so each folder has
+the store's random name, and a backup follows only the store from which it was begun. A lost item
+must not pass for a destroyed one either, so each gets a mark in the store, which only its
+destruction removes.
 
 No lock is shared with the node. An item counts once its key is copied, which is done last, and
 only if that key was the same before and after its bytes were read.
@@ -139,7 +140,8 @@ def _encrypt_plain_keys(backup: Folders) -> None:
         if read_record(path):
             with path.open("r+b") as plain:
                 durable.replace(path, backup.stored_form(plain.read()), private=True)
-                if os.fstat(plain.fileno()).st_nlink == 0:  # or an earlier copy needs it
+                # Do not overwrite a key that an earlier copy still shares through a hard link.
+                if os.fstat(plain.fileno()).st_nlink == 0:
                     _overwrite(plain)
 
 
@@ -278,7 +280,8 @@ def _drop_destroyed(store: Folders, backup: Folders) -> bool:
 def _destroy_key(path: Path) -> None:
     with suppress(FileNotFoundError):
         with path.open("r+b") as file:
-            if os.fstat(file.fileno()).st_nlink == 1:  # or an earlier copy needs it
+            # Do not overwrite a key that an earlier copy still shares through a hard link.
+            if os.fstat(file.fileno()).st_nlink == 1:
                 _overwrite(file)
         path.unlink()
         durable.sync_directory(path.parent)

@@ -291,7 +291,8 @@ def _recovered(folder: Path, following: int) -> tuple[Segment, ...]:
     for file in files - kept:
         file.unlink()
     if files - kept:
-        sync_directory(folder)  # or a seal could come back for a segment that has changed
+        # Without this sync, a seal could come back for a segment that has changed.
+        sync_directory(folder)
     if not segments:
         return (Segment(folder, following, following, index=GrowingIndex()),)
     newest = segments[0]

@@ -340,7 +340,8 @@ def migrate_folder(path: Path) -> None:
     settle(path, record.version)
 
     def transaction(version: int) -> AbstractContextManager[Draft]:
-        finish_switch(path, record.chain_id)  # or a chain of the old format would come in later
+        # Finish the switch now, so that no chain of the old format comes in later.
+        finish_switch(path, record.chain_id)
         return drafting(path, version, encode_folder(replace(record, version=version)))
 
     FORMAT.migrate(f"the data folder {path}", record.version, transaction)
