@@ -21,7 +21,7 @@ class LedgerWarning(UserWarning):
     """A call is valid, but its effect or its answer is probably not what the caller expects.
 
     With ``warnings.simplefilter("error", LedgerWarning)`` it is raised, before anything is signed.
-    One about a transaction that has taken effect is only displayed, or the receipt would be lost.
+    After a transaction has taken effect it is only displayed: raising it would lose the receipt.
     """
 
     @property

@@ -21,7 +21,7 @@ from twinledger.cli.shell.output import (
 from twinledger.core.ledger.escapes import escape_twin_id
 from twinledger.core.ledger.names import member_of
 from twinledger.mirror.alarms import exposure, sentences
-from twinledger.mirror.alarms.answers import Spell
+from twinledger.mirror.alarms.answers import EpisodeOrGap
 from twinledger.mirror.alarms.exposure_sums import Exposure
 from twinledger.mirror.operating.reader import MirrorReader
 from twinledger.mirror.reading.custody import Holder
@@ -156,7 +156,7 @@ def episodes(
     return Answer(page, lines, is_bare=True)
 
 
-def _cells(spell: Spell) -> tuple[object, ...]:
+def _cells(spell: EpisodeOrGap) -> tuple[object, ...]:
     minutes = peak = None
     if not spell.not_checked:
         minutes = sentences.minutes(spell.held_us)

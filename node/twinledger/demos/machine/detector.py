@@ -31,7 +31,7 @@ class Detector:
         self._scorer: Any = GaussianScorer(grace_period=_LEARNING_HOURS)
 
     def scores(self, readings: Iterable[tuple[int, float]]) -> dict[int, float]:
-        """Takes the next readings, and returns the score of each full hour by its time."""
+        """Adds the next readings, and returns the score of each full hour by its time."""
         scores = {}
         for time_us, value in readings:
             self._last_day.append(value)

@@ -133,7 +133,7 @@ async def _end_consent(
     await clinic.linearize()
     await clinic.content.holders(patient.twin, wait=True, timeout_seconds=PATIENCE_SECONDS)
     stage.say("So the clinic ends the sharing, and the insurer signs that it has destroyed them.")
-    # They are hardly dated back, or they would lie before the consent's end.
+    # They are hardly dated back. Otherwise they would lie before the consent's end.
     await _report(stage, "later.ndjson", _pulses(patient, later, 0.001), OWN)
     return [
         expired,

@@ -1,6 +1,6 @@
-"""Builds the operations for the ledger: first the identities and twins, then the day's readings.
+"""Builds the demo's operations: those that create and relate the twins, and the day's readings.
 
-Pure: it maps the network to operations and their signers. ``delivery`` sends them.
+It also names the identities that sign them, with their roles. Nothing is sent from here.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -101,7 +101,7 @@ def readings(
         observed_at_us = start_us + step * day.step_seconds * 1_000_000
         for gateway in gateways:
             updates = tuple(
-                _update(element, values[columns[element]], observed_at_us)
+                _record_sample(element, values[columns[element]], observed_at_us)
                 for element in gateway.elements
             )
             yield Reading(step, gateway, updates)
@@ -116,6 +116,6 @@ def _create_element(element: Element, start_us: int) -> Operation:
     return create_twin(element.twin_id, changes, model=element.model, observed_at=start_us)
 
 
-def _update(element: Element, value: float, observed_at_us: int) -> Operation:
+def _record_sample(element: Element, value: float, observed_at_us: int) -> Operation:
     samples = {READING[element.kind]: [(observed_at_us, value)]}
     return record(element.twin_id, samples, observed_at=observed_at_us)

@@ -82,9 +82,9 @@ def _overhangs(view: View, source: Source, head: Head) -> list[tuple[int, int, s
         for overhang in source.overhangs
         if overhang.is_after(head.height, head.time_us)
     ]
-    if (bound := source.bound) and bound.hidden:
-        key = unreadable, bound.number, view.height
-        periods += view.once(key, lambda: [*hidden_overhangs(view, bound)])
+    if (series := source.bound) and series.hidden:
+        key = unreadable, series.number, view.height
+        periods += view.once(key, lambda: [*hidden_overhangs(view, series)])
     return periods
 
 

@@ -49,7 +49,7 @@ class AlarmFilter:
         model: str | None = None,
         owner: str | None = None,
     ) -> "AlarmFilter":
-        """Takes an empty text as no requirement. Raises BAD_REQUEST, BAD_PATH or BAD_FILTER.
+        """Builds a filter, ignoring empty texts. Raises BAD_REQUEST, BAD_PATH or BAD_FILTER.
 
         A model may be a short name, and includes its subtypes and later versions.
         """
@@ -84,7 +84,7 @@ class AlarmClosing:
 
 
 @dataclass(frozen=True, slots=True)
-class Spell:
+class EpisodeOrGap:
     """An episode, or a stretch that was not checked.
 
     Attributes:
@@ -127,7 +127,7 @@ class AlarmCorrection:
 
     reason: str
     origin: Origin
-    before: Spell | None
+    before: EpisodeOrGap | None
     other_authors: tuple[IdentityName, ...] = ()
     rest_us: int = 0
 
@@ -196,7 +196,7 @@ class RaisedAlarm:
     verdict: Verdict = Verdict.NOT_CHECKED
     firings: int = 1
     holds: bool | None = None
-    episode: Spell | None = None
+    episode: EpisodeOrGap | None = None
     correction: AlarmCorrection | None = None
     returned: bool = False
     is_private: bool = False

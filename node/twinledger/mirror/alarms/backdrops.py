@@ -19,7 +19,7 @@ from twinledger.core.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.core.twins.rules.expressions import AND, OR, READ, Node
 from twinledger.core.twins.rules.records import split_version_name
 from twinledger.mirror.alarms import exposure, queries
-from twinledger.mirror.alarms.answers import AlarmFilter, Spell
+from twinledger.mirror.alarms.answers import AlarmFilter, EpisodeOrGap
 from twinledger.mirror.database import schema
 from twinledger.mirror.episodes.conditions import Condition
 from twinledger.mirror.episodes.sources import inputs_of
@@ -71,14 +71,14 @@ class Backdrop:
     """
 
     limits: tuple[Limit, ...]
-    episodes: dict[str, Page[Spell]]
+    episodes: dict[str, Page[EpisodeOrGap]]
     tenures: tuple[Tenure, ...]
 
 
 def of_chart(view: View, chart: Chart, period: Period) -> Backdrop:
     """Returns the backdrop of a period, by the rules that bind the twin now."""
     limits = list[Limit]()
-    episodes = dict[str, Page[Spell]]()
+    episodes = dict[str, Page[EpisodeOrGap]]()
     for name in binding_rules(view.state, view.twin(chart.twin_id)):
         rule, version = split_version_name(name)
         condition = condition_of(view, rule, version)
@@ -89,16 +89,20 @@ def of_chart(view: View, chart: Chart, period: Period) -> Backdrop:
             episodes[rule] = exposure.episodes(
                 view, rule, chart.twin_id, limit=EPISODES_MAX, **period._asdict()
             )
-    every = custody.tenures(view, [chart.twin_id], Holder.CUSTODIAN)[chart.twin_id]
-    tenures = [tenure for tenure in every if period.within(tenure.period)] if every[1:] else []
+    all_tenures = custody.tenures(view, [chart.twin_id], Holder.CUSTODIAN)[chart.twin_id]
+    tenures = (
+        [tenure for tenure in all_tenures if period.within(tenure.period)]
+        if all_tenures[1:]
+        else []
+    )
     return Backdrop(tuple(limits), episodes, tuple(tenures))
 
 
-def alarmed(view: View, twin_id: str) -> dict[str, Spell]:
+def alarmed(view: View, twin_id: str) -> dict[str, EpisodeOrGap]:
     """Returns the episode of the latest open alarm by the key that shows it, the latest first."""
     alarms = queries.page(view, AlarmFilter(twin_id=twin_id), limit=_ALARMS_EXAMINED).items
     spells = [(alarm.episode, alarm.rule) for alarm in alarms if alarm.episode and alarm.rule]
-    result: dict[str, Spell] = {}
+    result: dict[str, EpisodeOrGap] = {}
     for spell, name in sorted(spells, key=lambda entry: -entry[0].start_us):
         condition = condition_of(view, *split_version_name(name))
         for key in condition.silent or [condition.peak_path]:

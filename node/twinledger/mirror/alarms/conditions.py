@@ -126,7 +126,8 @@ def _alarmed(view: View, heads: Iterator[Entry], limit: int) -> tuple[list[str],
     count = 0
     while len(twin_ids) <= limit and count < _ROWS_MAX and (head := next(heads, None)):
         twin_ids[head.key.twin_id], count = None, count + 1
-        holding += [head.row] if head.row and head.row.holds else []
+        if head.row and head.row.holds:
+            holding.append(head.row)
     urgent = (
         alarm.twin_id for alarm in holding[:_HOLDING_MAX] if access.reads_figures(view, alarm)
     )
@@ -168,8 +169,8 @@ def _alarms(
     """Asks for all twins at once, and again only for those that may have several alarms."""
     together = AlarmFilter(twins=Filter(twin_ids=tuple(twin_ids)))
     listings = listings_of(view, stores)
-    every = merged(listing.entries(together, None, _ALARMS_AT_ONCE) for listing in listings)
-    entries = [*islice(every, _ALARMS_AT_ONCE)]
+    newest_first = merged(listing.entries(together, None, _ALARMS_AT_ONCE) for listing in listings)
+    entries = [*islice(newest_first, _ALARMS_AT_ONCE)]
     result = dict[str, list[AlarmGroup]]()
     for twin_id in twin_ids:
         own = [entry for entry in entries if entry.key.twin_id == twin_id]

@@ -11,7 +11,7 @@ from twinledger.core.ledger.errors import suppress_codes
 from twinledger.core.ledger.limits import DAY_US
 from twinledger.core.twins.records import Origin
 from twinledger.mirror.alarms import access, coverage
-from twinledger.mirror.alarms.answers import AlarmCorrection, Spell
+from twinledger.mirror.alarms.answers import AlarmCorrection, EpisodeOrGap
 from twinledger.mirror.database import episode_schema, schema
 from twinledger.mirror.database.values import origin_of
 from twinledger.mirror.episodes import corrections, terms
@@ -37,7 +37,7 @@ def correction_of(view: View, row: Alarm, *, is_private: bool) -> AlarmCorrectio
         span = row.recorded_start_us, row.recorded_end_us
         figures = row.recorded_held_us or 0, row.recorded_peak
         is_sum = row.holds is not None and span[0] + figures[0] < (span[1] or 0)
-        before = Spell(*span, *figures, unit=row.unit, confirmed=True, is_sum=is_sum)
+        before = EpisodeOrGap(*span, *figures, unit=row.unit, confirmed=True, is_sum=is_sum)
         if span[1] and figures[0] < condition_of(view, row.rule, row.rule_version).duration_us:
             before = replace(before, is_too_short=True)
     inputs = access.inputs_for(view, row.twin_id, row.rule, row.rule_version)
@@ -50,13 +50,13 @@ def correction_of(view: View, row: Alarm, *, is_private: bool) -> AlarmCorrectio
             correction for lookup in wanted for kind in kinds for correction in kind(past, lookup)
         ]
 
-    every = earlier = up_to(view.height)
-    if any(origin.height > row.corrected_height for origin, _ in every):
+    all_corrections = earlier = up_to(view.height)
+    if any(origin.height > row.corrected_height for origin, _ in all_corrections):
         earlier = up_to(row.corrected_height)
     if not earlier:
         return None
     origin, reason = max(earlier, key=lambda entry: entry[0].height)
-    others = {name for origin, _ in every for name in origin.authors} - {*origin.authors}
+    others = {name for origin, _ in all_corrections for name in origin.authors} - {*origin.authors}
     rest_us = _rest_us(view, row, is_private=is_private) if before else 0
     return AlarmCorrection(reason, origin, before, tuple(sorted(others)), rest_us)
 

@@ -34,7 +34,7 @@ _NO_FOLDER: Final = (
 _ONLY_FOR_READERS: Final = "Alarms of private series are listed only for their readers."
 _ONLY_WITH_INPUTS: Final = "Some alarms are listed only for those who may read their rule's inputs."
 _LAG_US: Final = round(WAIT_S * SECOND_US)
-"""No longer than the wait, or a block that was awaited in vain would go unmentioned."""
+"""At most the wait, so that an answer mentions a block that was awaited in vain."""
 _AWAITED_MAX: Final = 200
 """A longer backlog does not end while anybody waits."""
 _TRACKS_EXAMINED: Final = 50

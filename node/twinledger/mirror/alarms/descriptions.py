@@ -19,8 +19,8 @@ from twinledger.mirror.alarms.answers import (
     NOTICES,
     AlarmClosing,
     AlarmCustodian,
+    EpisodeOrGap,
     RaisedAlarm,
-    Spell,
 )
 from twinledger.mirror.alarms.correctors import correction_of, is_outdated
 from twinledger.mirror.database import schema
@@ -173,7 +173,7 @@ def _closing(view: View, twin_id: str, version: int | None) -> AlarmClosing | No
     return AlarmClosing(row.version, row.reason, origin_of(row)) if row else None
 
 
-def _episode(view: View, row: Alarm) -> Spell | None:
+def _episode(view: View, row: Alarm) -> EpisodeOrGap | None:
     if row.start_us is None:
         return None
     held_us = row.held_us or 0
@@ -186,7 +186,7 @@ def _episode(view: View, row: Alarm) -> Spell | None:
         held_us += tail_us - tail_us % MINUTE_US
     figures = held_us, row.peak, row.peak_us, row.unit, row.gaps or 0, row.gap_us or 0
     is_sum = row.start_us + (row.held_us or 0) < (row.counted_us or 0)
-    spell = Spell(row.start_us, row.end_us, *figures, confirmed=bool(row.confirmed))
+    spell = EpisodeOrGap(row.start_us, row.end_us, *figures, confirmed=bool(row.confirmed))
     return replace(spell, is_sum=is_sum, is_too_short=is_too_short)
 
 
@@ -226,7 +226,9 @@ def _shares(tenures: list[custody.Tenure], parts: list[_HeldTime]) -> dict[str, 
     return held
 
 
-def _parts_of_sum(view: View, alarm: RaisedAlarm, spell: Spell, end_us: int) -> list[_HeldTime]:
+def _parts_of_sum(
+    view: View, alarm: RaisedAlarm, spell: EpisodeOrGap, end_us: int
+) -> list[_HeldTime]:
     """Returns the episodes that a sum adds up; none if a new version of the rule replaced them."""
     key = (alarm.twin_id, *split_version_name(alarm.rule or ""))
     with private_store(view) if alarm.is_private else nullcontext(view.connection) as store:

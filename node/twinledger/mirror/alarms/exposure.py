@@ -13,7 +13,7 @@ from twinledger.core.ledger.untrusted import first_few
 from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.core.twins.series.totals import CALENDAR_END_US
 from twinledger.mirror.alarms import access, coverage
-from twinledger.mirror.alarms.answers import Spell
+from twinledger.mirror.alarms.answers import EpisodeOrGap
 from twinledger.mirror.alarms.coverage import NOT_CHECKED, Store, opened_stores
 from twinledger.mirror.alarms.exposure_sums import (
     Exposure,
@@ -114,8 +114,8 @@ def time_out_of_range(
         _find_samples(view, subjects)
         _find_blanks(view, subjects)
         parts = (_exposure(view, subject) for subject in subjects)
-        every = by_twin_and_member(parts)
-    every.sort(
+        exposures = by_twin_and_member(parts)
+    exposures.sort(
         key=lambda exposure: (
             -exposure.held_us,
             -exposure.episodes,
@@ -123,10 +123,10 @@ def time_out_of_range(
             exposure.twin_id,
         )
     )
-    for reason in sorted({reason for exposure in every for reason in exposure.not_checked})[
+    for reason in sorted({reason for exposure in exposures for reason in exposure.not_checked})[
         :_NAMED_MAX
     ]:
-        own = (exposure for exposure in every if reason in exposure.not_checked)
+        own = (exposure for exposure in exposures if reason in exposure.not_checked)
         twin_ids = [
             *dict.fromkeys(
                 f"{exposure.twin_id} with {exposure.member}"
@@ -137,20 +137,20 @@ def time_out_of_range(
         ]
         warnings.append(f"{NOT_CHECKED}, since {reason}: {first_few(twin_ids, _NAMED_MAX)}.")
     first = max(paging.position[0], 0) if paging.position else 0
-    page = paging.page(*split(every[first:], limit, lambda _: [first + limit]))
+    page = paging.page(*split(exposures[first:], limit, lambda _: [first + limit]))
     return Exposure(
         rule=rule,
-        twins=len({exposure.twin_id for exposure in every}),
-        affected=len({exposure.twin_id for exposure in every if exposure.episodes}),
-        held_us=sum(exposure.held_us for exposure in every),
-        unconfirmed_us=sum(exposure.unconfirmed_us for exposure in every),
-        gap_us=sum(exposure.gap_us for exposure in every),
+        twins=len({exposure.twin_id for exposure in exposures}),
+        affected=len({exposure.twin_id for exposure in exposures if exposure.episodes}),
+        held_us=sum(exposure.held_us for exposure in exposures),
+        unconfirmed_us=sum(exposure.unconfirmed_us for exposure in exposures),
+        gap_us=sum(exposure.gap_us for exposure in exposures),
         complete=not warnings,
         items=tuple(page.items),
         next=page.next,
         height=view.height,
         warnings=tuple(warnings),
-        members=by_member(every) if holding.group_by else (),
+        members=by_member(exposures) if holding.group_by else (),
         holding=holding.words.lstrip(),
     )
 
@@ -189,7 +189,7 @@ def episodes(
     to_us: int | None = None,
     limit: int = 100,
     after: str | None = None,
-) -> Page[Spell]:
+) -> Page[EpisodeOrGap]:
     """Returns a twin's episodes that have a part of a period, whole and the newest first.
 
     It raises as `time_out_of_range` does.
@@ -197,7 +197,7 @@ def episodes(
     check_limit(limit)
     paging = Paging.resume(view, after, ("episodes", rule, twin_id), int)
     period = _period(view, from_us, to_us)
-    spells = list[Spell]()
+    spells = list[EpisodeOrGap]()
     if paging.position:
         period = Period(period.from_us, min(period.to_us, paging.position[0]))
     with opened_stores(view) as stores:
@@ -205,7 +205,7 @@ def episodes(
         for subject in subjects:
             for start_us, end_us, reason in subject.blind:
                 if period.within(Period(start_us, end_us)):
-                    spells.append(Spell(start_us, _end(end_us), not_checked=reason))
+                    spells.append(EpisodeOrGap(start_us, _end(end_us), not_checked=reason))
             for clear in subject.clear():
                 if part := period.within(clear):
                     query = f"SELECT * {_NEAR} ORDER BY start_us DESC LIMIT {limit + 1:d}"
@@ -395,19 +395,19 @@ def _refuse_partial(view: View, subject: _Subject, reason: str) -> None:
         raise LedgerError(Code.ANSWER_INCOMPLETE, detail)
 
 
-def _spell(subject: _Subject, episode: Episode, clear: Period) -> Spell:
+def _spell(subject: _Subject, episode: Episode, clear: Period) -> EpisodeOrGap:
     start_us = max(episode.start_us, clear.from_us)
     end_us = min(episode.to_us, clear.to_us)
     if episode.state != State.HELD:
-        return Spell(start_us, _end(end_us), not_checked=episode.reason)
+        return EpisodeOrGap(start_us, _end(end_us), not_checked=episode.reason)
     if episode.end_us == subject.cut_us:
         episode = episode.up_to_last_reading()
     if (clear.from_us and episode.start_us <= clear.from_us) or (
         clear.to_us < END_US and clear.to_us <= episode.to_us
     ):
         held_us = min(episode.counted_us, end_us) - start_us
-        return Spell(start_us, _end(end_us), max(held_us, 0), in_part=True)
-    return Spell(
+        return EpisodeOrGap(start_us, _end(end_us), max(held_us, 0), in_part=True)
+    return EpisodeOrGap(
         start_us=start_us,
         end_us=episode.end_us,
         held_us=episode.held_us,

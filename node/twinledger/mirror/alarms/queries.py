@@ -27,7 +27,6 @@ from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.view import View
 
 PAGE_MAX: Final = 200
-GROUPS_COUNTED: Final = 10_000
 OPEN: Final = AlarmFilter()
 _CLOSABLE_EXAMINED: Final = 300
 _IN_GROUP_COUNTED: Final = 1_000_000
@@ -122,13 +121,6 @@ def _of_group(where: AlarmFilter, entry: Entry) -> AlarmFilter:
 def get(view: View, twin_id: str, version: int) -> RaisedAlarm:
     """Returns the event that gave a twin a version. It must exist, and be readable."""
     return descriptions.of_event(view, twin_id, version)
-
-
-def open_count(view: View) -> tuple[int, bool]:
-    """Returns the number of readable open alarms, and whether there are more than were counted."""
-    with opened_stores(view) as stores:
-        totals = [listing.total(OPEN, GROUPS_COUNTED) for listing in listings_of(view, stores)]
-    return sum(count for count, _ in totals), any(has_more for _, has_more in totals)
 
 
 def closable(view: View, limit: int) -> tuple[list[tuple[str, str]], bool]:

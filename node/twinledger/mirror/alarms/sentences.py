@@ -7,7 +7,7 @@ from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.limits import MINUTE_US, SECOND_US
 from twinledger.core.proofs.wording import phrases, units
-from twinledger.mirror.alarms.answers import RaisedAlarm, Spell
+from twinledger.mirror.alarms.answers import EpisodeOrGap, RaisedAlarm
 from twinledger.mirror.episodes.alarm_rows import AlarmState, Kind, Verdict
 
 _OUTDATED: Final = "figures may be outdated"
@@ -26,12 +26,12 @@ def minutes(span_us: int) -> str:
     return "<0.1" if span_us and text == "0" else text
 
 
-def peak(spell: Spell) -> str:
+def peak(spell: EpisodeOrGap) -> str:
     """Returns `12.5 °C`; nothing for an episode without a number."""
     return "" if spell.peak is None else f"{spell.peak:.15g} {units.symbol(spell.unit)}".rstrip()
 
 
-def _extent(spell: Spell, *, in_total: bool = False) -> str:
+def _extent(spell: EpisodeOrGap, *, in_total: bool = False) -> str:
     parts = []
     if spell.held_us:
         suffix = " in total" if in_total or spell.is_sum else ""
@@ -136,7 +136,7 @@ def closing_step(alarm: RaisedAlarm) -> tuple[Step, dict[str, object]]:
     return Step.CLOSE_SEEN_ALARM, values | {"time": Timestamp(alarm.seen_at_us).isoformat()}
 
 
-def remarks(spell: Spell) -> str:
+def remarks(spell: EpisodeOrGap) -> str:
     """Returns what limits its figures, such as `2 gaps in the data (40 minutes)`; or nothing."""
     if spell.not_checked:
         return f"not checked: {spell.not_checked}"

@@ -69,7 +69,10 @@ def watching(view: View, twin: TwinRecord) -> dict[str, Condition]:
 
 
 def of_twin(view: View, twin: TwinRecord) -> Silence | None:
-    """Returns a watched value that is missing or stale; if none is watched, the last if stale."""
+    """Returns a value that the twin's rules watch and that is missing or stale, or None.
+
+    If the rules watch no series, the twin counts as silent once the last of its series is stale.
+    """
     if twin.retired:
         return None
     rules = watching(view, twin).values()
@@ -84,12 +87,8 @@ def of_twin(view: View, twin: TwinRecord) -> Silence | None:
     series = [source for source in inputs if is_series(source[1])]
     silent = {source: silence for source in inputs if (silence := _silence(view, *source))}
     is_blind = all(source in silent for source in series)
-    for series_key, silence in silent.items():  # an optional value may be missing, but not stale
-        if (
-            series_key in needed
-            or silence.since_us is not None
-            or (is_blind and series_key in series)
-        ):
+    for source, silence in silent.items():  # an optional value may be missing, but not stale
+        if source in needed or silence.since_us is not None or (is_blind and source in series):
             return silence
     if series:
         return None
@@ -116,7 +115,7 @@ def _inputs(view: View, twin: TwinRecord, paths: Iterable[str]) -> Iterator[tupl
             if not targets:
                 pairs = [(twin.twin_id, RELATIONSHIP_PREFIX + name)]
         yield from (
-            (holder, key) for holder, key in pairs if view.visibility.reads(TwinId(holder), key)
+            (twin_id, key) for twin_id, key in pairs if view.visibility.reads(TwinId(twin_id), key)
         )
 
 
@@ -163,8 +162,8 @@ def _is_stale(view: View, span: _Span) -> bool:
     day_us = span.latest_us // DAY_US * DAY_US
     if age_us <= HOUR_US or span.stale_us < view.visibility.time_us:
         return age_us > HOUR_US
-    if bound := bindings.find(view, span.twin_id, span.key):
-        sums = fleet.sums(view, [bound], Period.of(day_us, day_us + DAY_US)).values()
+    if series := bindings.find(view, span.twin_id, span.key):
+        sums = fleet.sums(view, [series], Period.of(day_us, day_us + DAY_US)).values()
         count = sum(part.samples for part in sums)
     else:
         day = {"twin_id": span.twin_id, "period": "day", "from_us": day_us}
@@ -204,17 +203,15 @@ def _private_spans(view: View, private: Sequence[ReadableSeries]) -> Iterator[_S
     known = [series for series in private if len(series.bindings) - 1 in series.readable]
     sums = fleet.sums(view, known, ALWAYS) if known else {}
     now_us = view.visibility.time_us
-    for bound in private:
-        if own := sums.get(bound.number):
-            yield _Span(bound.twin_id, bound.key, own.samples, own.earliest_us, own.latest_us)
-        elif len(bound.bindings) - 1 not in bound.readable:
-            yield _Span(bound.twin_id, bound.key, 1, now_us, now_us)
-        elif any(
-            not stretch.erased for stretch in bound.hidden
-        ):  # readings may precede the own period
-            yield _Span(
-                bound.twin_id, bound.key, 1, bound.bindings[-1].from_us, bound.bindings[-1].from_us
-            )
+    for series in private:
+        if own := sums.get(series.number):
+            yield _Span(series.twin_id, series.key, own.samples, own.earliest_us, own.latest_us)
+        elif len(series.bindings) - 1 not in series.readable:
+            yield _Span(series.twin_id, series.key, 1, now_us, now_us)
+        elif any(not stretch.erased for stretch in series.hidden):
+            # There may be hidden readings up to the start of the period that the reader may read.
+            from_us = series.bindings[-1].from_us
+            yield _Span(series.twin_id, series.key, 1, from_us, from_us)
 
 
 def recent_among(view: View, private: Sequence[ReadableSeries]) -> list[ReadableSeries]:
@@ -231,10 +228,10 @@ def recent_among(view: View, private: Sequence[ReadableSeries]) -> list[Readable
     for day_us, spans in by_day.items():
         series = [by_name[span.twin_id, span.key] for span in spans]
         sums = fleet.sums(view, series, Period.of(day_us, day_us + DAY_US))
-        for span, bound in zip(spans, series, strict=True):
-            count = sums[bound.number].samples if bound.number in sums else 0
+        for span, private_series in zip(spans, series, strict=True):
+            count = sums[private_series.number].samples if private_series.number in sums else 0
             if not _misses_its_rhythm(now_us - span.latest_us, count):
-                recent.append(bound)
+                recent.append(private_series)
     return recent
 
 

@@ -83,8 +83,8 @@ def outlook(view: View, where: Filter = EVERY_TWIN, limit: int = TROUBLED_MAX) -
     is_selected = Selection.of(view, where).includes(_TWIN.twin_id)
     suspects = set[str]()
     has_rules = False
-    for inputs, bound in _watched(view).items():
-        watched = bound.query(view)
+    for inputs, bindable in _watched(view).items():
+        watched = bindable.query(view)
         has_rules = has_rules or view.row(watched.limit(1)) is not None
         for query in _suspect_queries(view, watched.where(is_selected), inputs):
             first = query.order_by(_TWIN.twin_id).limit(limit + _IN_VAIN_MAX + 1)
@@ -120,15 +120,15 @@ def _watched(view: View) -> dict[_Inputs, _BindableTwins]:
         if not condition.names:
             continue
         optional = silences.optional_paths(condition).intersection(condition.paths)
-        bound = groups[_Inputs(frozenset(condition.paths) - optional, frozenset(optional))]
+        bindable = groups[_Inputs(frozenset(condition.paths) - optional, frozenset(optional))]
         kind, _, subject = scope.partition("/")
         if follows:
-            bound.followed.append((rule, number))
+            bindable.followed.append((rule, number))
         if member and kind == "twin":
-            bound.twin_ids.append(subject)
+            bindable.twin_ids.append(subject)
         elif member:
             models = model_scope.family_of(view, subject) if scope.startswith(FAMILY) else {subject}
-            bound.owners_and_models.update((member, model) for model in models)
+            bindable.owners_and_models.update((member, model) for model in models)
     return groups
 
 
@@ -174,18 +174,20 @@ def _lacks_own(view: View, twin_id: Sql, path: str, *, may_be_missing: bool) -> 
     public = public.correlate_except(series)
     is_whole_value = series.c.name == path.removeprefix(SERIES_PREFIX)
     recent = public.where(~silences.is_stale_row(view, series), or_(is_whole_value, has_value))
-    private = [bound for key in keys for bound in bindings.of_key(view, key)]
+    private = [private_series for key in keys for private_series in bindings.of_key(view, key)]
     fields = (source for source in sources if source.field) if private else ()
     with_field = {item for source in fields for item in typed_lookups.private_items(view, source)}
     recent_ids = [
-        bound.twin_id
-        for bound in silences.recent_among(view, private)
-        if bound.key == path or bound.twin_id in with_field
+        private_series.twin_id
+        for private_series in silences.recent_among(view, private)
+        if private_series.key == path or private_series.twin_id in with_field
     ]
     lacks = and_(readable, ~recent.exists(), twin_id.not_in(listed_ids(view, recent_ids)))
     if not may_be_missing:
         return lacks
-    is_private = twin_id.in_(listed_ids(view, [bound.twin_id for bound in private]))
+    is_private = twin_id.in_(
+        listed_ids(view, [private_series.twin_id for private_series in private])
+    )
     return and_(lacks, or_(public.exists(), is_private))
 
 
@@ -204,9 +206,13 @@ def _has_only_stale_series(view: View, watched: Select[Any]) -> Sql:
     owners = defaultdict[str, list[str]](list)
     for twin_id, key in bindings.keys_by_twin(view, watched):
         owners[key].append(twin_id)
-    private = [bound for key, ids in owners.items() for bound in bindings.among(view, key, ids)]
-    private_ids = [bound.twin_id for bound in private]
-    recent_ids = [bound.twin_id for bound in silences.recent_among(view, private)]
+    private = [
+        private_series
+        for key, ids in owners.items()
+        for private_series in bindings.among(view, key, ids)
+    ]
+    private_ids = [private_series.twin_id for private_series in private]
+    recent_ids = [private_series.twin_id for private_series in silences.recent_among(view, private)]
     return and_(
         or_(public.exists(), _TWIN.twin_id.in_(listed_ids(view, private_ids))),
         ~public.where(~silences.is_stale_row(view, series)).exists(),

@@ -158,8 +158,10 @@ def find(view: View, request: CaseRequest) -> Dispute:
 def _require_samples(scope: Scope, inputs: Inputs) -> None:
     """Raises if the lake still lacks samples from before the question. They may be the alarm's."""
     view = scope.view
-    bounds = (source.bound for source in inputs.sources if source.bound)
-    collections = {bound.bindings[at].collection for bound in bounds for at in bound.readable}
+    all_series = (source.bound for source in inputs.sources if source.bound)
+    collections = {
+        series.bindings[at].collection for series in all_series for at in series.readable
+    }
     if collections and view.lake.height < view.height:
         asked_us = view.visibility.time_us - coverage.WAIT_S * SECOND_US
         pending = (
@@ -303,11 +305,12 @@ def _own_legs(inputs: Inputs, from_us: int, to_us: int) -> Iterator[tuple[int, i
 
     The last day of each that has ended comes again, since a scan ends after one file's readings.
     """
-    for bound in (
+    for series in (
         source.bound for source in inputs.sources if source.bound and source.bound.hidden
     ):
         own = sorted(
-            (bound.bindings[index].from_us, bound.bindings[index].to_us) for index in bound.readable
+            (series.bindings[index].from_us, series.bindings[index].to_us)
+            for index in series.readable
         )
         for start_us, end_us in own[-_LEGS_MAX:]:
             if end_us >= CALENDAR_END_US:

@@ -93,7 +93,7 @@ class Draft:
         self._records |= piece
 
     def remove_values(self, piece: Piece) -> None:
-        """Takes the state values of an added piece out again."""
+        """Removes the state values of a piece that was added."""
         for slot in piece:
             if slot.kind == "value":
                 self.room += size_of(self._records.pop(slot))

@@ -308,7 +308,7 @@ def _course(scope: Scope, key: str, end: int) -> _Course:
         return [*view.rows(query.limit(1 if conditions else STATES))]
 
     def held(changes: Sequence[Row[Any]]) -> list[Held]:
-        """Takes the value with which each one's block ended: no state shows another."""
+        """Uses the value with which each row's block ended, since no state shows another."""
         spans = []
         for change_row in changes:
             later = select(change.written).where(is_proven, change.version > change_row.version)

@@ -90,7 +90,9 @@ class _Transaction:
             corrected_causes.of_firing(view, row, why.version) if is_own else ((), 0)
         )
         if definition.second is not None and definition.kind is RuleKind.WHEN:
-            corrected = tuple(_marked(view, cause, why, definition.second) for cause in corrected)
+            corrected = tuple(
+                _marked_cause(view, cause, why, definition.second) for cause in corrected
+            )
         transaction = self._row()
         signed = (u for u in earlier if not names.is_rule_version(u.origin.authors[0]))
         readable_cause = next(history.disclosed(view, signed), None)
@@ -263,7 +265,7 @@ def _condition(definition: Definition) -> str:
     return print_expression(definition.expression.to_message())
 
 
-def _marked(
+def _marked_cause(
     view: View, cause: CorrectedCause, why: _Why, second: Edition2Clauses
 ) -> CorrectedCause:
     """Marks a sample of the duration, and the last before it; the last two if it reads `before`."""

@@ -101,8 +101,8 @@ class _Points:
 
     def all(self, *, may_owe: bool) -> list[_Point]:
         """Returns all points, or none if the condition is unknown at any moment."""
-        every = (self._past, self._rest, *self._late, *self._fresh)
-        if any(moment and moment.state == State.UNKNOWN for moment in every):
+        moments = (self._past, self._rest, *self._late, *self._fresh)
+        if any(moment and moment.state == State.UNKNOWN for moment in moments):
             return []
         if self._second.silent:
             points = [*self._silences()]

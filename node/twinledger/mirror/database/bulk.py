@@ -127,16 +127,16 @@ def _insert_into_sqlite(
     whole = len(rows) - len(rows) % size
     for first in range(0, whole, size):
         marks = []
-        bound = list[Iterable[Any]]()
+        parameter_columns = list[Iterable[Any]]()
         for column in zip(*rows[first : first + size], strict=True):
             if column[0] is None and column.count(None) == size:
                 marks.append("NULL")
             else:
                 is_binary = type(column[0]) is bytes and None not in column
                 marks.append("?")
-                bound.append(map(bytearray, column) if is_binary else column)
+                parameter_columns.append(map(bytearray, column) if is_binary else column)
         row = f"({','.join(marks)})"
-        parameters = zip(*bound, strict=True)
+        parameters = zip(*parameter_columns, strict=True)
         if table.indexes and replacing:  # one statement would journal many scattered pages
             driver.executemany(f"{start} {row} {replacing}", parameters)
         else:

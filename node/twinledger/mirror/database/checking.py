@@ -123,7 +123,7 @@ def check(database: Database) -> Report:
             _check_replaced_keys(connection, findings)
         if _has(connection, schema.alarms):
             _check_alarms(connection, findings)
-        if state_is_sound:  # or its faults would be blamed on history
+        if state_is_sound:  # otherwise its faults would be blamed on history
             _check_last_changes(connection, position, findings)
             _check_digests(connection, position, findings)
             if _has(connection, schema.corrections):

@@ -44,7 +44,7 @@ _SETTINGS: Final = {
     "idle_in_transaction_session_timeout = 0": 0,
     "idle_session_timeout = 0": 14,
     "transaction_timeout = 0": 17,
-    # The server must then notice a machine that died, or its locks would stay for hours.
+    # The server must then notice a machine that died. Otherwise its locks stay for hours.
     "tcp_keepalives_idle = 10": 0,
     "tcp_keepalives_interval = 5": 0,
 }
@@ -222,7 +222,7 @@ class Database:
                     raise LedgerError(Code.DATABASE_UNAVAILABLE, detail)
 
     def _lock_server(self, connection: Connection) -> None:
-        """Takes a lock that ends with the connection, so no write can outlive it.
+        """Acquires a lock that ends with the connection, so no write can outlive it.
 
         It waits, because the server ends a writer's session a moment after the writer has ended.
         """

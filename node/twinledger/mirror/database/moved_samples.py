@@ -1,4 +1,4 @@
-"""Takes `stretches` out of `sample_rows`, and brings them back. It never touches the lake.
+"""Moves `stretches` out of `sample_rows`, and brings them back. It never touches the lake.
 
 They come back from `transactions`: for a correction, for a cut, and when the operator wants them.
 """

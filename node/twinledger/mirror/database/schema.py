@@ -543,7 +543,7 @@ changes: Final = _table(
     Column("copied_at_height", BigInteger),  # if it comes from a record, not from an operation
     Index("changes_by_time", "twin_id", "key", "time_us", "version"),
 )
-# For graphs of the past. Each condition is spelled as queries spell it, or it would not be used.
+# For graphs of the past. An index is used only if a query spells its condition the same way.
 Index(
     "changes_removed",
     changes.c.key,

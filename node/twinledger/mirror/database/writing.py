@@ -56,7 +56,7 @@ _SQLITE_SETTINGS: Final = (
     f"wal_autocheckpoint = {WAL_BYTES_MAX // 2 // 4096}",  # pages; most are written many times
     "synchronous = FULL",  # the node may prune what the mirror has confirmed
     "cache_size = -65536",  # KiB
-    "secure_delete = FAST",  # or emptying a table would write all of its pages to the log
+    "secure_delete = FAST",  # with ON, emptying a table would write all its pages to the log
 )
 _EMPTY: Final = {
     "height": None,
@@ -84,7 +84,7 @@ class Writer:
     """
 
     def __init__(self, database: Database, chain_id: bytes) -> None:
-        """Takes the database's lock, and creates the tables if it is empty, or migrates them."""
+        """Locks the database, and creates the tables if it is empty, or migrates them."""
         self._database = database
         self._chain_id = chain_id
         self._resources = ExitStack()

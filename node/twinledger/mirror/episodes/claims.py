@@ -27,10 +27,10 @@ from twinledger.mirror.episodes.tracks import Track
 def corrected_periods(table: AlarmTable, track: Track) -> list[tuple[int, int]]:
     """Returns the times on which corrections since the first term bear; in doubt, all."""
     past = Past(table, track)
-    every = past.corrections(0, END_US) if track.is_corrected else []
+    all_corrections = past.corrections(0, END_US) if track.is_corrected else []
     own = [
         (correction.from_us, correction.to_us)
-        for correction in every
+        for correction in all_corrections
         if correction.height >= track.first_height
     ]
     return own if past.lists_all else [(0, END_US)]

@@ -83,13 +83,16 @@ class Condition:
         if type(value) not in (int, float):
             return None
         excesses = []
-        for limit, sign in () if self._sign else self._limits:
-            with suppress(EvaluationError, LedgerError):  # the condition did not need this part
-                sides: Any = [
-                    budget.evaluate(argument, read, time_us) for argument in limit.arguments
-                ]
-                if {*map(type, sides)} <= {int, float}:
-                    excesses.append(sign * (sides[0] / 2 - sides[1] / 2))  # halves cannot overflow
+        if not self._sign:
+            for limit, sign in self._limits:
+                with suppress(EvaluationError, LedgerError):  # the condition did not need this part
+                    sides: Any = [
+                        budget.evaluate(argument, read, time_us) for argument in limit.arguments
+                    ]
+                    if {*map(type, sides)} <= {int, float}:
+                        excesses.append(
+                            sign * (sides[0] / 2 - sides[1] / 2)
+                        )  # halves cannot overflow
         return float(max(excesses, default=(self._sign or 1) * value)), float(value)
 
 

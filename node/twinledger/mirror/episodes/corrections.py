@@ -55,8 +55,8 @@ def with_previous(view: View, inputs: Inputs, from_us: int, to_us: int) -> list[
 
 def newest(view: View, wanted: list[Lookup], count: int) -> list[Correction]:
     """Returns the last corrections in the `wanted` periods, the newest first."""
-    every = _listed(view, wanted, f"ORDER BY 1 DESC, 2 LIMIT {count}")
-    return sorted(every, key=lambda correction: -correction.height)[:count]
+    corrections = _listed(view, wanted, f"ORDER BY 1 DESC, 2 LIMIT {count}")
+    return sorted(corrections, key=lambda correction: -correction.height)[:count]
 
 
 def end_after(view: View, inputs: Inputs, from_us: int, to_us: int, count: int) -> int:

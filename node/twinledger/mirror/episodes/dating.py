@@ -88,8 +88,10 @@ def _by_readings(
 
     def readings(from_us: int, to_us: int, count: int) -> list[tuple[int, int]]:
         wanted = [Lookup(series, from_us, to_us, False) for series in track.inputs.series]
-        every = (reading for own in nearest(view, wanted, count) for reading in own)
-        return [(time_us, height) for time_us, _, value, height in every if value is not None]
+        nearest_readings = (reading for own in nearest(view, wanted, count) for reading in own)
+        return [
+            (time_us, height) for time_us, _, value, height in nearest_readings if value is not None
+        ]
 
     begun = max((height for _, height in readings(0, episode.start_us + 1, -1)), default=0)
     later = [

@@ -180,9 +180,9 @@ class Keeper:
         return roster
 
     def _check_twins(self, view: View, roster: Roster) -> None:
-        reshaped, bound, is_erasing = news.reshaped_twins(view, self._checked.height)
+        reshaped, rebound_ids, is_erasing = news.reshaped_twins(view, self._checked.height)
         roster.note_terms(view, self.head, is_erasing=is_erasing)
-        roster.note_bindings(view, self._checked.height, bound)
+        roster.note_bindings(view, self._checked.height, rebound_ids)
         for twin_id in reshaped:
             roster.note_twin(twin_id)
         self._checked = Head(view.height, _block_hash(view, view.height))
@@ -223,10 +223,14 @@ class Keeper:
             track: [] for track in self._timed if track.wake_us <= now_us
         }
         until_s = time.monotonic() + 3 * STEP_S
-        for track, every in (due | arrived.readings).items():
+        for track, track_readings in (due | arrived.readings).items():
             last = track.next_term_height
-            new = [reading for reading in every if reading[3] <= last] if last else every
-            if track.is_sealed or (every and not new):
+            new = (
+                [reading for reading in track_readings if reading[3] <= last]
+                if last
+                else track_readings
+            )
+            if track.is_sealed or (track_readings and not new):
                 continue
             if time.monotonic() < until_s and not self._is_full(track):
                 step.scanned += scans.go_on(roster, track, new, now_us)
@@ -281,7 +285,7 @@ class Keeper:
             is_first or read_head(store) == self.head
         ):
             raise LedgerError(Code.MIRROR_NOT_READY, "its tables changed during a step")
-        if self._is_private:  # or PostgreSQL's log would show which twins have alarms
+        if self._is_private:  # otherwise PostgreSQL's log would show which twins have alarms
             hidden_parameters.hide(step.view.connection)
         table = AlarmTable(
             step.view, store, self._is_private, head.time_us, step.heard_us, head.sequence
@@ -310,15 +314,15 @@ class Keeper:
     def _renew(self, table: AlarmTable, step: _Step, roster: Roster) -> list[Track]:
         """Stores a step's pieces, renews their alarms, and returns the tracks of those."""
         due = {track for track, time_us in self._unrenewed.items() if time_us <= table.now_us}
-        every = defaultdict[Track, list[scans.Scan]](
+        scans_by_track = defaultdict[Track, list[scans.Scan]](
             list, {track: [] for track in self._raised | due}
         )
         for scan in step.scanned:
-            every[scan.track].append(scan)
+            scans_by_track[scan.track].append(scan)
         raised = self._raised
         self._raised = set()
         spent_s = 0.0
-        for track, own in every.items():
+        for track, own in scans_by_track.items():
             periods = [_splice(table.store, scan) for scan in own]
             if track not in roster:
                 continue
@@ -337,14 +341,14 @@ class Keeper:
             judged_version = track.judged_version
             began_s = time.monotonic()
             track.has_events = renewals.update(table, track, periods)
-            spent_s += (time.monotonic() - began_s) * track.is_corrected
+            if track.is_corrected:
+                spent_s += time.monotonic() - began_s
             if track.has_events:
                 self._raised.add(track)
             if track.judged_version != judged_version or track in due:
                 roster.changed.add(track)
-            for period in () if all(scan.is_plain for scan in own) else periods:
-                troubles.note_stretches(table, track, *period)
-        return [track for track in every if track in roster]
+            _note_troubles(table, track, own, periods)
+        return [track for track in scans_by_track if track in roster]
 
     def _settle(
         self, table: AlarmTable, roster: Roster, closed: set[str], scanned: list[Track]
@@ -365,6 +369,16 @@ class Keeper:
         table.save(rows, rows)
         ((wake_us,),) = bulk.all_rows(table.store, "SELECT min(wake_us) FROM episode_alarms")
         self._alarms_us = min([END_US if wake_us is None else wake_us, *self._unrenewed.values()])
+
+
+def _note_troubles(
+    table: AlarmTable, track: Track, own_scans: list[scans.Scan], periods: list[tuple[int, int]]
+) -> None:
+    """Notes the troubles in a track's renewed periods, unless all of its scans were plain."""
+    if all(scan.is_plain for scan in own_scans):
+        return
+    for period in periods:
+        troubles.note_stretches(table, track, *period)
 
 
 def _splice(store: Connection, scan: scans.Scan) -> tuple[int, int]:

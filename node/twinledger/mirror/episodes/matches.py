@@ -73,8 +73,8 @@ class Matching:
 
     def near(self, from_us: int, to_us: int, time_us: int) -> list[Match]:
         """Returns the matches in a period that can account for an alarm at a time."""
-        every = self.matches[among(self._anchors, from_us, to_us)]
-        return [match for match in every if self._is_due(match, time_us)]
+        candidates = self.matches[among(self._anchors, from_us, to_us)]
+        return [match for match in candidates if self._is_due(match, time_us)]
 
     def survivors(self, from_us: int, to_us: int) -> list[Match]:
         """Returns what corrections have left of an alarm of which a period was a part."""
@@ -195,10 +195,10 @@ class Matching:
         spans = [] if match and firing.time_us <= match.anchor.to_us else [span]
         is_waiting = self.track.lacks_samples or self.track.is_stale(*span)
         if match is None and self.track.is_corrected and not is_waiting:
-            every = removals.behind(self._past, span, firing.height)
+            removed_episodes = removals.behind(self._past, span, firing.height)
             causes = (
                 episode.span
-                for episode in every
+                for episode in removed_episodes
                 if episode.start_us <= firing.time_us or self._leads(episode)
             )
             cause, is_sure = self.track.cached(

@@ -58,8 +58,8 @@ def reshaped_twins(view: View, after_height: int) -> tuple[list[str], set[str], 
     query = f"SELECT twin_id, kind FROM updates WHERE height > ? AND kind IN ({kinds})"
     rows = all_rows(view.connection, query, after_height)
     losses = EventKind.SERIES_UNSHARED, EventKind.SERIES_ERASED
-    bound = {twin_id for twin_id, kind in rows if kind in _BINDING}
-    return [twin_id for twin_id, _ in rows], bound, any(kind in losses for _, kind in rows)
+    rebound_ids = {twin_id for twin_id, kind in rows if kind in _BINDING}
+    return [twin_id for twin_id, _ in rows], rebound_ids, any(kind in losses for _, kind in rows)
 
 
 def _may_be_among(series: str, numbers: Collection[int]) -> str:

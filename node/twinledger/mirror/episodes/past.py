@@ -74,12 +74,12 @@ class Past:
     def corrections(self, from_us: int, to_us: int) -> list[Correction]:
         """Returns those that bear on a period, each up to its series' next value, newest first."""
         wanted = corrections.with_previous(self.view, self.track.inputs, from_us, to_us)
-        every = corrections.newest(self.view, wanted, CORRECTIONS_MAX + 1)
-        if len(every) > CORRECTIONS_MAX:
+        newest = corrections.newest(self.view, wanted, CORRECTIONS_MAX + 1)
+        if len(newest) > CORRECTIONS_MAX:
             self.is_complete = self.lists_all = False
             return []
         wanted = [
-            Lookup(correction.source, correction.to_us, END_US, False) for correction in every
+            Lookup(correction.source, correction.to_us, END_US, False) for correction in newest
         ]
         later = nearest(self.view, wanted, _NEAREST)
         ends = (
@@ -88,13 +88,13 @@ class Past:
         )
         return [
             correction._replace(to_us=end_us)
-            for correction, end_us in zip(every, ends, strict=True)
+            for correction, end_us in zip(newest, ends, strict=True)
         ]
 
     def stored(self, from_us: int, to_us: int, *, as_recorded: bool = False) -> list[Episode]:
         """Returns the episodes of a period, with all corrections or with none."""
-        every = Layer(self.table.store, self.track, as_recorded).episodes(from_us, to_us)
-        return [episode for episode in every if episode.state == State.HELD]
+        stretches = Layer(self.table.store, self.track, as_recorded).episodes(from_us, to_us)
+        return [episode for episode in stretches if episode.state == State.HELD]
 
     def undo(self, from_us: int, to_us: int, after: int = 0) -> Iterator[tuple[int, list[Episode]]]:
         """Yields each block that corrected a period, newest first, with the episodes before it.
@@ -103,10 +103,12 @@ class Past:
         """
         held = self.stored(from_us, to_us)
         near = self.stored(from_us, to_us, as_recorded=True) if from_us else []
-        every = self.corrections(*hull([(from_us, to_us), *(episode.span for episode in near)]))
+        all_corrections = self.corrections(
+            *hull([(from_us, to_us), *(episode.span for episode in near)])
+        )
         own = (
             correction
-            for correction in every
+            for correction in all_corrections
             if correction.from_us <= to_us and from_us < correction.to_us
         )
         for height, of_block in groupby(own, attrgetter("height")):
@@ -114,7 +116,9 @@ class Past:
                 return
             for undone in of_block:
                 held = self._undone(
-                    held, undone, [correction for correction in every if correction.height < height]
+                    held,
+                    undone,
+                    [correction for correction in all_corrections if correction.height < height],
                 )
             yield height, within(held, from_us, to_us)
 
@@ -145,8 +149,8 @@ class Past:
 
         None goes on beyond `until_us`.
         """
-        every = self.stretches(self.view, height, from_us, to_us, until_us)
-        held = (episode for episode in every if episode.state == State.HELD)
+        stretches = self.stretches(self.view, height, from_us, to_us, until_us)
+        held = (episode for episode in stretches if episode.state == State.HELD)
         return [
             episode._replace(reason=CUT) if episode.end_us == until_us else episode
             for episode in held
@@ -161,13 +165,13 @@ class Past:
             first_us = max(from_us - margin_us, 0)
             last_us = to_us + margin_us
             last_us = min(last_us if last_us < self.table.now_us else END_US, until_us)
-            every = within(self._scan(view, first_us, last_us, height), from_us - 1, to_us)
-            known = (episode for episode in every if episode.state != State.UNKNOWN)
+            stretches = within(self._scan(view, first_us, last_us, height), from_us - 1, to_us)
+            known = (episode for episode in stretches if episode.state != State.UNKNOWN)
             if not any(
                 0 < episode.start_us <= first_us or episode.to_us == last_us < until_us
                 for episode in known
             ):
-                return every
+                return stretches
             margin_us *= _WIDENING
 
     def ended(self, episode: Episode, end_us: int, height: int = 1) -> Episode:
@@ -203,8 +207,10 @@ class Past:
             )
             pieces, end_us = scanner.scan(own, from_us, end_us, self.table.now_us, WORK_MAX)
             if end_us == to_us:
-                every = episodes_of(self.condition, [*earlier, *pieces])
-                self._scans[key] = [lookups.with_heights(view, track, episode) for episode in every]
+                episodes = episodes_of(self.condition, [*earlier, *pieces])
+                self._scans[key] = [
+                    lookups.with_heights(view, track, episode) for episode in episodes
+                ]
                 return self._scans[key]
         self.is_complete = False
         return []
@@ -247,9 +253,10 @@ class Past:
             return episode.height >= heights.start
         wanted = [Lookup(source, *episode.span, True) for source in self.track.inputs.sources]
         count = READINGS_MAX if heights.start else 1
-        every = nearest(replace(self.view, height=heights.stop - 1), wanted, count)
+        readings_by_lookup = nearest(replace(self.view, height=heights.stop - 1), wanted, count)
         return any(
-            len(own) >= count or any(reading[3] in heights for reading in own) for own in every
+            len(own) >= count or any(reading[3] in heights for reading in own)
+            for own in readings_by_lookup
         )
 
     def _held_until_us(self, height: int, time_us: int, heard_height: int) -> int:
@@ -265,5 +272,5 @@ class Past:
     def _nearest(self, height: int, from_us: int, to_us: int, count: int) -> list[tuple[int, int]]:
         """Returns the times and blocks of the nearest readings from before a block."""
         wanted = [Lookup(source, from_us, to_us, False) for source in self.track.inputs.sources]
-        every = nearest(replace(self.view, height=height - 1), wanted, count)
-        return [(reading[0], reading[3]) for own in every for reading in own]
+        readings_by_lookup = nearest(replace(self.view, height=height - 1), wanted, count)
+        return [(reading[0], reading[3]) for own in readings_by_lookup for reading in own]

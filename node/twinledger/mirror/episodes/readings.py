@@ -121,7 +121,8 @@ def _marks(view: View, inputs: Inputs, missing: dict[str, list[Period]]) -> Iter
         doubts += [(*period, "samples are missing") for period in missing.get(source.twin_id, ())]
         for from_us, _, reason in source.lost:
             yield from_us, source.column, Unreadable(State.UNKNOWN, reason), 0
-        for from_us, _ in source.reopened:  # or the time of the erased samples would be a silence
+        # Mark erased samples as unknown, so that their time does not count as a silence.
+        for from_us, _ in source.reopened:
             yield from_us, source.column, Unreadable(State.UNKNOWN, ERASED), 0
         if not is_series(source.key):
             yield from _first_value(view, inputs, source)

@@ -113,13 +113,13 @@ def _episodes(
 ) -> Search:
     duration_us = past.condition.duration_us
     first = list[Removal]()
-    every = past.corrections(max(span[0] - duration_us, 0), span[1] + duration_us)
+    all_corrections = past.corrections(max(span[0] - duration_us, 0), span[1] + duration_us)
     for episode in (
         episode for episode in recorded if episode.may_last and not _covers(taken, *episode.span)
     ):
         own = (
             removal.height
-            for removal in every
+            for removal in all_corrections
             if episode.overlaps(removal.from_us - 1, removal.to_us)
         )
         if (height := min(own, default=0)) and past.known_us(episode, height) >= duration_us:
@@ -131,12 +131,16 @@ def _episodes(
     longer = []
     between = []
     for correction in (
-        removal for removal in every if removal.from_us <= span[1] and span[0] < removal.to_us
+        removal
+        for removal in all_corrections
+        if removal.from_us <= span[1] and span[0] < removal.to_us
     ):
         reach = correction.from_us, correction.to_us - 1
         if _covers(taken, *reach) or _covers(gone, *reach) or not past.is_complete:
             continue
-        if not _may_remove(past, correction, every, _covers(shortened, reach[0], reach[0] + 1)):
+        if not _may_remove(
+            past, correction, all_corrections, _covers(shortened, reach[0], reach[0] + 1)
+        ):
             continue
         horizon_us = past.horizon_us(correction.height)
         for episode in past.before(*correction[:3], horizon_us):
@@ -154,10 +158,10 @@ def _episodes(
 
 
 def _may_remove(
-    past: Past, candidate: Correction, every: list[Correction], is_in_shortened: bool
+    past: Past, candidate: Correction, all_corrections: list[Correction], is_in_shortened: bool
 ) -> bool:
     """Returns whether a correction may have removed an alarm which earlier ones had shaped."""
-    earlier = [correction for correction in every if correction.height < candidate.height]
+    earlier = [correction for correction in all_corrections if correction.height < candidate.height]
     duration_us = past.condition.duration_us
     # What it leaves of that alarm is too short, so one of those lies within the duration.
     from_us = candidate.from_us - duration_us

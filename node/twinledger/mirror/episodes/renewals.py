@@ -261,7 +261,7 @@ def _without_episode(matching: Matching, row: Alarm, firing: Firing | None) -> A
     """Returns a firing, or an earlier alarm, that no episode bears out."""
     view, track = matching.table.view, matching.track
     span = span_of(track, firing) if firing else (row.from_us, row.to_us)
-    if span[1] == END_US:  # or it would take in every later episode
+    if span[1] == END_US:  # otherwise it would take in every later episode
         span = span[0], max(span[0], row.moment_us, row.time_us) + 1
     row = fired(row, [firing]) if firing else row
     row = row._replace(from_us=span[0], to_us=span[1])

@@ -131,7 +131,9 @@ class Roster:
 
     def note_lake(self, view: View) -> None:
         """Looks once for the corrections that the lake did not have yet when a track began."""
-        for track in () if self._has_seen_lake else self:
+        if self._has_seen_lake:
+            return
+        for track in self:
             if not track.is_corrected and _is_corrected(view, track.inputs):
                 track.is_sealed = False
                 self.note_correction(track)
@@ -172,8 +174,10 @@ class Roster:
         )
         if self._day != (day := view.visibility.time_us // DAY_US):
             self._day, is_erasing = day, True
-            every = (pair for readers in self.private.values() for pair in readers.items())
-            for source, track in every:
+            private_readers = (
+                pair for readers in self.private.values() for pair in readers.items()
+            )
+            for source, track in private_readers:
                 if source.bound and any(binding.keep_days for binding in source.bound.bindings):
                     self.urgent.add(track.twin_id)
         if is_erasing and self.is_private:
@@ -220,9 +224,9 @@ class Roster:
         for track in [*own.values()]:
             if twin is None or not terms.added_height(view, track.rule, track.rule_version):
                 self._remove(track)  # a recovery has cut it off
-        every = terms.terms_of(view, twin) if twin else {}
-        for rule in sorted({*every, *own}):
-            of_rule = every.get(rule, [])
+        terms_by_rule = terms.terms_of(view, twin) if twin else {}
+        for rule in sorted({*terms_by_rule, *own}):
+            of_rule = terms_by_rule.get(rule, [])
             if rule in own:
                 self._go_on(view, own[rule], of_rule, height)
             elif of_rule[1:] and terms.is_replaying(view):  # the present need not wait for that
@@ -230,25 +234,25 @@ class Roster:
             else:
                 self._begin(view, self._first(view, twin_id, rule, of_rule), of_rule, height)
 
-    def _go_on(self, view: View, track: Track, every: list[Term], height: int) -> None:
+    def _go_on(self, view: View, track: Track, all_terms: list[Term], height: int) -> None:
         """Keeps a track in its term, or moves it on, or back if the past has proved different."""
         names = track.twin_id, track.rule
-        term, every = _term_of(view, track, every)
-        past = _digest(every, term.since) if term else ""
+        term, all_terms = _term_of(view, track, all_terms)
+        past = _digest(all_terms, term.since) if term else ""
         if term is None or (track.terms_digest != past and not terms.is_replaying(view)):
-            earlier = [other for other in every if term is None or other.since < term.since]
+            earlier = [other for other in all_terms if term is None or other.since < term.since]
             if (first := self._first(view, *names, earlier)) or term is None:
                 if self.is_private:  # a new track knows of no loss, and the alarms outlast this one
                     self._renew(view, track, inputs_of_track(view, track))
-                self._begin(view, first, every, height, track)
+                self._begin(view, first, all_terms, height, track)
                 return
             track.terms_digest = past
-        later = self._enter(view, track, term, every, height)
+        later = self._enter(view, track, term, all_terms, height)
         if later and track.is_finished:
             later.terms_digest = (
-                _digest(every, later.since_height) if track.terms_digest == past else "?"
+                _digest(all_terms, later.since_height) if track.terms_digest == past else "?"
             )
-            self._begin(view, later, every, height, track)
+            self._begin(view, later, all_terms, height, track)
 
     def _first(self, view: View, twin_id: str, rule: str, some: Sequence[Term]) -> Track | None:
         """Returns a new track for the first of the given terms that concerns this store."""
@@ -268,7 +272,7 @@ class Roster:
         self,
         view: View,
         track: Track | None,
-        every: list[Term],
+        all_terms: list[Term],
         height: int,
         old: Track | None = None,
     ) -> None:
@@ -280,7 +284,7 @@ class Roster:
             self.crowded.add(track.twin_id)
             return
         if not track.terms_digest and not terms.is_replaying(view):
-            track.terms_digest = _digest(every, track.since_height)
+            track.terms_digest = _digest(all_terms, track.since_height)
         if old and not self.is_private:
             track.judged_version = old.judged_version
             if track.until_height:
@@ -288,21 +292,21 @@ class Roster:
         self._count += 1
         self.tracks.setdefault(track.twin_id, {})[track.rule] = track
         term = Term(track.rule_version, track.since_height, track.until_height)
-        self._enter(view, track, term, every, height)
+        self._enter(view, track, term, all_terms, height)
 
     def _enter(
-        self, view: View, track: Track, term: Term, every: list[Term], height: int
+        self, view: View, track: Track, term: Term, all_terms: list[Term], height: int
     ) -> Track | None:
         """Renews a track for a term. Returns the one that is to follow it."""
         inputs = inputs_of_track(view, track)
-        following = [other for other in every if other.since > term.since]
+        following = [other for other in all_terms if other.since > term.since]
         later = self._first(view, track.twin_id, track.rule, following)
         begun = _private_since(inputs) if self.is_private else 0
         since = max(term.since, begun)
-        is_in_order = track.terms_digest == _digest(every, term.since)
+        is_in_order = track.terms_digest == _digest(all_terms, term.since)
         own = (
             other
-            for other in every
+            for other in all_terms
             if other.version == term.version and begun < other.until <= term.since
         )
         track.earlier_terms = tuple(
@@ -424,28 +428,28 @@ def inputs_of_track(view: View, track: Track) -> Inputs:
     return replace(view.once((inputs_of_track, track.twin_id, *version), load))
 
 
-def _term_of(view: View, track: Track, every: list[Term]) -> tuple[Term | None, list[Term]]:
+def _term_of(view: View, track: Track, all_terms: list[Term]) -> tuple[Term | None, list[Term]]:
     """Returns a track's term, if it has one still, and all terms with it.
 
     Of a gap, a track may know more than the records do.
     """
     version, since = track.rule_version, track.since_height
-    for candidate in every:
+    for candidate in all_terms:
         if (
             candidate.version == version
             and candidate.since <= since
             and not 0 < candidate.until <= since
         ):
-            return candidate, every
+            return candidate, all_terms
     for gap in (gap for gap in terms.gaps(view) if since in gap):
-        ends = [gap.stop, track.until_height, *(term.since for term in every)]
+        ends = [gap.stop, track.until_height, *(term.since for term in all_terms)]
         term = Term(version, since, min(view.height, *(end for end in ends if end > since)))
-        return term, sorted([term, *every], key=lambda term: term.since)
-    return None, every
+        return term, sorted([term, *all_terms], key=lambda term: term.since)
+    return None, all_terms
 
 
-def _digest(every: list[Term], before_height: int) -> str:
-    earlier = [term for term in every if term.since < before_height]
+def _digest(all_terms: list[Term], before_height: int) -> str:
+    earlier = [term for term in all_terms if term.since < before_height]
     return hashlib.sha256(json.dumps(earlier).encode()).hexdigest()[:12] if earlier else ""
 
 
@@ -463,8 +467,8 @@ def _has_rows(view: View, inputs: Inputs, table: str) -> bool:
 
 def _is_corrected(view: View, inputs: Inputs) -> bool:
     def corrected() -> set[int]:
-        return {bound.number for bound in changes.corrected(view, ALWAYS)}
+        return {series.number for series in changes.corrected(view, ALWAYS)}
 
     readable = (source.bound for source in inputs.sources if source.bound and source.bound.readable)
-    is_private = any(bound.number in view.once(_is_corrected, corrected) for bound in readable)
+    is_private = any(series.number in view.once(_is_corrected, corrected) for series in readable)
     return is_private or _has_rows(view, inputs, "corrections")

@@ -115,7 +115,7 @@ class Scanner:
         return self._end(self.wake_us if self.wake_us < until_us else to_us)
 
     def stays_false(self, reading: Reading) -> bool:
-        """Takes a later sample if the condition is false before and after it, as it mostly is.
+        """Handles a later sample if the condition is false before and after it, as it mostly is.
 
         This is a short cut: if it returns False, nothing has changed, and `scan` must take it.
         """
@@ -155,7 +155,7 @@ class Scanner:
         return [piece for piece in result if piece.start_us < piece.end_us], end_us
 
     def _pass(self, until_us: int, work_max: int) -> None:
-        """Takes the moments at which nothing was written."""
+        """Scans the moments at which nothing was written."""
         while self.wake_us < until_us and not self._is_spent(work_max):
             self.time_us = max(self.wake_us, self._from_us)
             self._previous = {}
@@ -338,8 +338,14 @@ def value_in(
             return value
         if value is not MISSING:
             return entry_at(value, key, path)
-    for column, value in () if path.startswith(SERIES_PREFIX) else columns.items():
+    if not path.startswith(SERIES_PREFIX):
+        _require_no_parts(columns, path, target)
+    return MISSING
+
+
+def _require_no_parts(columns: Mapping[str, object], path: str, target: str) -> None:
+    """Raises EvaluationError if there are values below a property's path."""
+    for column, value in columns.items():
         key, _, twin_id = column.partition(" ")
         if key.startswith(f"{path}/") and twin_id == target and value is not MISSING:
             raise stored_in_parts(path)
-    return MISSING

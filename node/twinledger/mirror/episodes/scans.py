@@ -40,7 +40,7 @@ class Scan(NamedTuple):
 
 
 def go_on(roster: Roster, track: Track, new: list[Reading], now_us: int) -> list[Scan]:
-    """Takes a track's new readings, or only the passing of time. Most change nothing."""
+    """Scans a track's new readings, or only the passing of time. Most change nothing."""
     is_live = len(new) == 1 and not track.is_corrected and False in track.scanners
     if is_live and track.scanners[False].stays_false(new[0]):
         return []

@@ -51,8 +51,10 @@ def of_tracks(
 
     @cache
     def of_twin(twin_id: str) -> list[Shift]:
-        every = bindings.of_twin(view, twin_id) if twin_ids is None or twin_id in twin_ids else ()
-        return [shift for series in every for shift in of_series(series, height)]
+        all_series = (
+            bindings.of_twin(view, twin_id) if twin_ids is None or twin_id in twin_ids else ()
+        )
+        return [shift for series in all_series for shift in of_series(series, height)]
 
     if twin_ids is not None and not any(map(of_twin, twin_ids)):
         return

@@ -186,11 +186,11 @@ def _source(
     eras = tuple(Era(row[0], row[1], conversion(models.unit(row[2], key), unit)) for row in history)
     eras = eras if any(era.conversion != SAME for era in eras) else ()
     is_double = view.once((_is_double, model, key), partial(_is_double, view, model, key))
-    bound = bindings.find(view, twin_id, key)
-    lost = tuple(lost_periods(view, bound)) if bound else ()
-    overhangs = tuple(lost_overhangs(view, bound)) if bound else ()
-    reopened = reopened_periods(bound) if bound else ()
-    return Source(column, twin_id, key, unit, eras, is_double, bound, lost, overhangs, reopened)
+    series = bindings.find(view, twin_id, key)
+    lost = tuple(lost_periods(view, series)) if series else ()
+    overhangs = tuple(lost_overhangs(view, series)) if series else ()
+    reopened = reopened_periods(series) if series else ()
+    return Source(column, twin_id, key, unit, eras, is_double, series, lost, overhangs, reopened)
 
 
 def _is_double(view: View, model_id: str, key: str) -> bool:

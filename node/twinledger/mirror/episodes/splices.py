@@ -31,8 +31,8 @@ class Layer:
 
     def episodes(self, from_us: int, to_us: int) -> list[Episode]:
         """Returns the episodes and unchecked stretches that have a part of a period."""
-        every = map(episode_of, self._rows("episodes", from_us, to_us))
-        return [episode for episode in every if episode.overlaps(from_us, to_us)]
+        episodes = map(episode_of, self._rows("episodes", from_us, to_us))
+        return [episode for episode in episodes if episode.overlaps(from_us, to_us)]
 
     def pieces(self, from_us: int, to_us: int) -> list[Piece]:
         """Returns the pieces that have a part of a period."""
@@ -83,12 +83,12 @@ class Layer:
             for piece in old
             if piece.end_us > to_us
         ]
-        every = _coalesced([*left, *new, *right])
-        self._replace(episode_schema.pieces, rows, [*map(_row, every)])
-        episodes = [*episodes_of(self.track.inputs.condition, kept + every)]
+        all_pieces = _coalesced([*left, *new, *right])
+        self._replace(episode_schema.pieces, rows, [*map(_row, all_pieces)])
+        episodes = [*episodes_of(self.track.inputs.condition, kept + all_pieces)]
         self._replace(episode_schema.episodes, touched, episodes)
         if last_us == END_US and not self.track.inputs.condition.silent:
-            for summed in joined(kept + every[:-2])[-1:]:
+            for summed in joined(kept + all_pieces[:-2])[-1:]:
                 self.track.prefixes[self.as_recorded] = summed
         return min([first_us, *(episode.start_us for episode in episodes[:1])]), last_us
 
@@ -118,9 +118,9 @@ def _row(piece: Piece) -> tuple[int, int, str]:
     return piece.start_us, piece.end_us, _JSON.encode(pieces.FIELDS(piece)[2:])
 
 
-def _coalesced(every: list[Piece]) -> list[Piece]:
+def _coalesced(all_pieces: list[Piece]) -> list[Piece]:
     result: list[Piece] = []
-    for piece in every:
+    for piece in all_pieces:
         last = result[-1] if result and result[-1].state == piece.state else None
         if (
             last

@@ -166,7 +166,7 @@ def terms_of(view: View, twin: TwinRecord) -> dict[str, list[Term]]:
     One that has ended in a gap ends at its start if a replay will tell, and else as late as it can.
     """
     terms = dict[str, list[Term]]()
-    bound = dict[str, int]()
+    bound_versions = dict[str, int]()
     gap_start = 0
     models = history_of(view, twin.twin_id, "model")
     created = 0 if not models or models[0][0] > 1 else models[0][1]
@@ -180,14 +180,14 @@ def terms_of(view: View, twin: TwinRecord) -> dict[str, list[Term]]:
                 since = _since(view, twin, _RecordsAt(view, covered, height), height, rule, version)
                 starts[rule] = max(since, gap_start)
             is_pending = is_copied and max(gap_start, 1) >= view.history_from
-            for rule, version in [*bound.items()]:
+            for rule, version in [*bound_versions.items()]:
                 if versions.get(rule) != version or (is_pending and starts[rule] > gap_start):
                     until = gap_start if is_pending else starts.get(rule, height)
                     terms[rule][-1] = terms[rule][-1]._replace(until=until)
-                    del bound[rule]
-            for rule in versions.keys() - bound.keys():
+                    del bound_versions[rule]
+            for rule in versions.keys() - bound_versions.keys():
                 terms.setdefault(rule, []).append(Term(versions[rule], starts.get(rule, height)))
-            bound = {**versions}
+            bound_versions = {**versions}
             height = next_height
         gap_start = covered.stop
     return terms

@@ -176,13 +176,15 @@ class Track:
 
     def postpone(self, *periods: Stale) -> None:
         """Adds to the backlog. Of too many periods, the nearest become one."""
-        every = sorted([*self.backlog, *periods])
+        all_periods = sorted([*self.backlog, *periods])
         slack_us = 0
-        if len(every) > _BACKLOG_MAX:
-            distances = sorted(b.from_us - a.to_us for a, b in pairwise(every) if a[:2] == b[:2])
-            slack_us = max([0, *distances[: len(every) - _BACKLOG_MAX]]) + 1
+        if len(all_periods) > _BACKLOG_MAX:
+            distances = sorted(
+                b.from_us - a.to_us for a, b in pairwise(all_periods) if a[:2] == b[:2]
+            )
+            slack_us = max([0, *distances[: len(all_periods) - _BACKLOG_MAX]]) + 1
         result: list[Stale] = []
-        for stale in every:
+        for stale in all_periods:
             if (
                 result
                 and result[-1][:2] == stale[:2]
@@ -200,7 +202,7 @@ class Track:
                 del self.scanners[period.as_recorded]
 
     def note_scanned(self, as_recorded: bool, from_us: int, to_us: int, wanted_us: int) -> None:
-        """Takes a period out of the backlog. The scan was meant to reach `wanted_us`."""
+        """Removes a period from the backlog. The scan was meant to reach `wanted_us`."""
         own = [stale for stale in self.backlog if stale.as_recorded == as_recorded]
         self.backlog = [stale for stale in self.backlog if stale.as_recorded != as_recorded]
         self.backlog += [

@@ -39,7 +39,7 @@ def failures_in(view: View, after_height: int) -> list[Any]:
 
 
 def note_failures(table: AlarmTable, failures: Iterable[Any]) -> None:
-    """Takes rows of `failures_in`."""
+    """Records the failures of rules, given as rows of `failures_in`."""
     view = table.view
     for twin_id, rule, version, is_part, code, detail, height in failures:
         if is_part:
@@ -117,7 +117,7 @@ def _last_failing(
     query = f"""SELECT * FROM episodes WHERE {OF_LAYER} AND start_us >= ? AND start_us < ?
         AND height >= ? AND (state = '{State.FAILED}' OR state = '{State.DROPOUT}' AND held_us >= ?)
         ORDER BY height DESC, start_us DESC LIMIT 1"""  # noqa: S608 - only constants are put in
-    every = []
+    candidates = []
     for layer in (Layer(table.store, track, as_recorded) for as_recorded in track.layers):
         start_us = min(
             [from_us, *(episode.start_us for episode in layer.episodes(from_us, from_us + 1))]
@@ -125,11 +125,11 @@ def _last_failing(
         rows = all_rows(
             table.store, query, *layer.key, start_us, to_us, track.since_height, long_us
         )
-        every += [
+        candidates += [
             (episode, episode.end_us is None and not layer.as_recorded)
             for episode in map(episode_of, rows)
         ]
-    return max(every, key=lambda entry: (entry[0].height, entry[0].start_us), default=None)
+    return max(candidates, key=lambda entry: (entry[0].height, entry[0].start_us), default=None)
 
 
 def _is_filled(table: AlarmTable, track: Track, row: Alarm) -> bool:

@@ -1,4 +1,4 @@
-"""Takes certified blocks from the node, verifies them, and hands them to the database.
+"""Fetches certified blocks from the node, verifies them, and hands them to the database.
 
 Start with `follower`, which keeps trying whatever fails, and then `intake`, which takes one stream.
 

@@ -48,7 +48,7 @@ _logger = logging.getLogger(__name__)
 
 
 class BlockIntake:
-    """Takes blocks from one client of the node."""
+    """Receives blocks from one client of the node."""
 
     def __init__(
         self,
@@ -181,7 +181,7 @@ class BlockIntake:
         return False
 
     async def _copy_state(self) -> None:
-        """Takes history up to a height that is fixed now, so that no load can keep it from that."""
+        """Fetches history up to a height that is fixed now, so that it ends under any load."""
         await self._stop_executing()
         if self._state_file.height is None:
             await self._store_until(self._tracker.progress.certified_height or 0)

@@ -19,7 +19,7 @@ def growth_log(folder: Path, database: Database) -> growth.GrowthLog:
 
 
 async def keep_measuring(folder: Path, database: Database, tracker: Tracker) -> NoReturn:
-    """Takes readings, but none while the mirror catches up, which is no growth of the ledger."""
+    """Measures growth, but not while the mirror catches up, which is no growth of the ledger."""
     log = growth_log(folder, database)
     pause_s = growth.FIRST_READING_S
     while True:

@@ -79,7 +79,8 @@ def check_tables(
     """
     with database.reading(any_version=True) as connection:
         store = open_store(_state(connection).location)
-    marker = ownership.read_marker(store)  # first, or a new commit would look like a stranger's
+    # Read the marker first. Otherwise a new commit would look like a stranger's.
+    marker = ownership.read_marker(store)
     with database.reading(None) as connection:
         state = _state(connection)
         listed = lake_index.read_files(connection)

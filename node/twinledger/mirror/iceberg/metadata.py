@@ -189,8 +189,8 @@ class Table:
         ids = dict.fromkeys(("snapshot-id", "sequence-number", "timestamp-ms"), revision)
         fields = {"parent-snapshot-id": parent, "schema-id": 0, "summary": {**figures, **summary}}
         newest = Snapshot.model_validate({**ids, **fields, "manifest-list": self._put(listing)})
-        every = [*self._metadata.snapshots, newest][-_SNAPSHOTS_MAX:]
-        kept = every[sum(snapshot.timestamp_ms < since_ms for snapshot in every[1:]) :]
+        snapshots = [*self._metadata.snapshots, newest][-_SNAPSHOTS_MAX:]
+        kept = snapshots[sum(snapshot.timestamp_ms < since_ms for snapshot in snapshots[1:]) :]
         changes: dict[str, Any] = {
             "properties": _PROPERTIES | {_PREVIOUS: self.address or ""},
             "snapshots": kept,

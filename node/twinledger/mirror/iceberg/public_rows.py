@@ -106,8 +106,8 @@ def at_height(connection: Connection, samples: pa.Table, height: int) -> pa.Tabl
 def _corrections(connection: Connection, heights: range, *conditions: Any) -> Iterator[pa.Table]:
     within = _OLD.corrected_height.between(heights.start, heights.stop - 1)
     query = _CORRECTIONS.where(within, *conditions).order_by(*schema.replaced_samples.primary_key)
-    every = chain.from_iterable(streamed(connection, query))
-    while batch := list(islice(every, _ROWS_AT_ONCE // 10)):
+    all_rows = chain.from_iterable(streamed(connection, query))
+    while batch := list(islice(all_rows, _ROWS_AT_ONCE // 10)):
         names = {row.series_id: (row.twin_id, row.series) for row in batch}
         yield _table(connection, CORRECTIONS, [_correction_row(row) for row in batch], names)
 

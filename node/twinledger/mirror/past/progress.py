@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import TypeAlias
 
 OnProgress: TypeAlias = Callable[[str, int, int], None]
-"""Takes a stage's name, and its items done and in all (0 if unknown). It may raise to cancel."""
+"""Called with a stage's name, its items done and its total (0 if unknown). Raise to cancel."""
 
 
 def no_progress(_stage: str, _done: int, _total: int) -> None:

@@ -84,12 +84,12 @@ class Outcomes(NamedTuple):
         if not self.is_visible:
             return None
         key = SERIES_PREFIX + self.series
-        bound = bindings.find(self.view, self.twin_id, key)
-        if bound is None:
+        series = bindings.find(self.view, self.twin_id, key)
+        if series is None:
             return samples.gaps_in(self.view, self.twin_id, key, period)
-        is_erased = all(binding.erased for binding in bound.bindings)
-        if is_erased or bindings.needs_extra(self.view, bound.bindings):
-            return gaps.of_series(self.view, bound, period)
+        is_erased = all(binding.erased for binding in series.bindings)
+        if is_erased or bindings.needs_extra(self.view, series.bindings):
+            return gaps.of_series(self.view, series, period)
         with suppress_codes(Code.SERIES_IS_PRIVATE, Code.SERIES_ERASED):
             return samples.gaps_in(self.view, self.twin_id, key, period)
         return None

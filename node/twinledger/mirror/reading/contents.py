@@ -190,6 +190,6 @@ async def holders(mirror: Mirror, identity: str, twin_id: str, path: str) -> lis
     await mirror.follower.catch_up(ASKING_S)
     await mirror.ask(identity, get, twin_id, path)
     async with mirror.at_node(identity) as ledger:
-        every = await ledger.content.status(twin_id, path)
+        statuses = await ledger.content.status(twin_id, path)
     # The others lie below the path, and may be hidden.
-    return [holder for status in every if status.path == path for holder in status.holders]
+    return [holder for status in statuses if status.path == path for holder in status.holders]

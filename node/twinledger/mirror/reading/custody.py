@@ -230,7 +230,8 @@ def _tenures(owners: Sequence[Any], entries: Sequence[Any]) -> list[Tenure]:
 
 def custodian_at(view: View, twin_id: str, time_us: int) -> str:
     """Returns who had a twin at a time; empty if the mirror does not know. It ignores rights."""
-    every = tenures(view, [twin_id], Holder.CUSTODIAN)[twin_id]
+    all_tenures = tenures(view, [twin_id], Holder.CUSTODIAN)[twin_id]
     return next(
-        (tenure.member for tenure in every if time_us < tenure.period.to_us), every[-1].member
+        (tenure.member for tenure in all_tenures if time_us < tenure.period.to_us),
+        all_tenures[-1].member,
     )

@@ -66,17 +66,18 @@ def get(view: View, twin_id: str, *, time_us: int | None = None) -> TwinDetail:
     models = models_of(view)
     commands = _commands(moment, twin.twin_id)
     private = bindings.of_twin(view, twin.twin_id)
-    every = sorted(_parts(moment, twin.twin_id, private), key=attrgetter("key"))
+    all_parts = sorted(_parts(moment, twin.twin_id, private), key=attrgetter("key"))
     contents = _contents(moment, twin.twin_id)
-    keys = (*commands, *(content.path for content in contents), *(part.key for part in every))
+    keys = (*commands, *(content.path for content in contents), *(part.key for part in all_parts))
     keys += tuple(bindings.keys_of_twin(view, twin.twin_id))
     readable = {key for key in keys if view.visibility.reads(twin.twin_id, key)}
-    parts = _described(view, twin, [part for part in every if part.key in readable])
+    parts = _described_values(view, twin, [part for part in all_parts if part.key in readable])
     outgoing = [_link(twin.twin_id, part) for part in _under(parts, RELATIONSHIP_PREFIX)]
     incoming = _incoming(moment, twin.twin_id)
     partial = not readable.issuperset(keys)
     if time_us is not None and not view.visibility.sees_all:
-        partial = get(view, twin_id).partial  # or it would tell when a hidden value was observed
+        # Use the present flag, since an earlier one would tell when a hidden value was observed.
+        partial = get(view, twin_id).partial
     return TwinDetail(
         id=twin.twin_id,
         model=twin.model,
@@ -86,17 +87,19 @@ def get(view: View, twin_id: str, *, time_us: int | None = None) -> TwinDetail:
         retired=twin.retired,
         successor=twin.successor_id,
         properties=tuple(_under(parts, *(f"{section}/" for section in Section))),
-        series=tuple(_series(moment, twin.twin_id, last) for last in _under(parts, SERIES_PREFIX)),
+        series=tuple(
+            _series_summary(moment, twin.twin_id, last) for last in _under(parts, SERIES_PREFIX)
+        ),
         commands=tuple(command for key, command in commands.items() if key in readable),
         contents=tuple(content for content in contents if content.path in readable),
-        outgoing=_marked(moment, outgoing),
-        incoming=_marked(moment, incoming[:INCOMING_MAX]),
+        outgoing=_completed_links(moment, outgoing),
+        incoming=_completed_links(moment, incoming[:INCOMING_MAX]),
         more_incoming=len(incoming) > INCOMING_MAX,
         policy=_policy(view, twin.twin_id),
         partial=partial,
         height=view.height,
         time_us=time_us,
-        private_series=tuple(_private(moment, bound) for bound in private),
+        private_series=tuple(_private_summary(moment, series) for series in private),
         custodian=_custodian(moment, twin.twin_id),
     )
 
@@ -121,7 +124,7 @@ def one_value(
     readable = [key for key in keys if view.visibility.reads(twin.twin_id, key)]
     for key in readable:
         if value := fetching.readable_values(moment, [twin_id], key).get(twin_id):
-            return _described(view, twin, [value])[0]
+            return _described_values(view, twin, [value])[0]
     return next(
         (content for content in _contents(moment, twin.twin_id) if content.path in readable), None
     )
@@ -144,7 +147,7 @@ def retired_among(
     )
 
 
-def _marked(moment: Moment, links: Sequence[Link]) -> tuple[Link, ...]:
+def _completed_links(moment: Moment, links: Sequence[Link]) -> tuple[Link, ...]:
     """Returns relationships with their properties, and the marks of their retired ends."""
     ends = {end for link in links for end in (link.source_id, link.target_id)}
     retired = retired_among(moment.view, ends, moment.time_us) if ends else ()
@@ -160,7 +163,7 @@ def _marked(moment: Moment, links: Sequence[Link]) -> tuple[Link, ...]:
     )
 
 
-def _described(view: View, twin: TwinRecord, parts: Sequence[Value]) -> list[Value]:
+def _described_values(view: View, twin: TwinRecord, parts: Sequence[Value]) -> list[Value]:
     """Returns values with their display names, and the units in which they were written."""
     models = models_of(view)
     change = schema.changes.c
@@ -220,7 +223,7 @@ def _parts(moment: Moment, twin_id: str, private: Sequence[ReadableSeries]) -> I
     return (value for _, value in pairs)
 
 
-def _series(moment: Moment, twin_id: str, last: Value) -> SeriesSummary:
+def _series_summary(moment: Moment, twin_id: str, last: Value) -> SeriesSummary:
     view = moment.view
     rows = Rows.current(last.key)
     table = rows.table
@@ -242,7 +245,7 @@ def _series(moment: Moment, twin_id: str, last: Value) -> SeriesSummary:
     return SeriesSummary(last.path, count, earliest_us, last, corrected)
 
 
-def _private(moment: Moment, series: ReadableSeries) -> PrivateSummary:
+def _private_summary(moment: Moment, series: ReadableSeries) -> PrivateSummary:
     newest = max(reversed(series.bindings), key=attrgetter("to_us"))
     return PrivateSummary(
         series.key.removeprefix(SERIES_PREFIX),
@@ -265,19 +268,20 @@ def last_sample_warnings(
             reader has got none.
     """
     moment = Moment.of(view, time_us)
-    series = path_values.private_series(view, [twin_id], path)
+    all_series = path_values.private_series(view, [twin_id], path)
     period = latest.until(moment)
-    for bound in () if has_value else series:
-        by_kind = {gap.kind: gap for gap in gaps.of_series(view, bound, period)}
-        if bindings.needs_extra(view, bound.bindings):
-            raise gaps.extra_needed()
-        if GapKind.MISSING in by_kind:
-            raise LedgerError(Code.CONTENT_UNAVAILABLE, by_kind[GapKind.MISSING].sentence[:-1])
-        if GapKind.EXPIRED in by_kind or any(
-            gaps.overlaps(binding, period) for binding in bound.hidden
-        ):
-            raise gaps.refusal(view, bound, period)
-    return gaps.fleet_warnings(latest.doubts(moment, series))
+    if not has_value:
+        for series in all_series:
+            by_kind = {gap.kind: gap for gap in gaps.of_series(view, series, period)}
+            if bindings.needs_extra(view, series.bindings):
+                raise gaps.extra_needed()
+            if GapKind.MISSING in by_kind:
+                raise LedgerError(Code.CONTENT_UNAVAILABLE, by_kind[GapKind.MISSING].sentence[:-1])
+            if GapKind.EXPIRED in by_kind or any(
+                gaps.overlaps(binding, period) for binding in series.hidden
+            ):
+                raise gaps.refusal(view, series, period)
+    return gaps.fleet_warnings(latest.doubts(moment, all_series))
 
 
 def _commands(moment: Moment, twin_id: TwinId) -> dict[str, Command]:
@@ -293,12 +297,12 @@ def _commands(moment: Moment, twin_id: TwinId) -> dict[str, Command]:
 def _contents(moment: Moment, twin_id: TwinId) -> list[Content]:
     """Returns the records of private values and files, each with its version of a moment."""
     leaves = leaf_records(moment.view.state.scan, twin_id, [CONTENT])
-    every: list[Content] = twin_content(twin_id, leaves)[CONTENT.plural]
+    all_contents: list[Content] = twin_content(twin_id, leaves)[CONTENT.plural]
     contents = (
         content
         if _is_reached(moment, content.origin)
         else history.last_put(moment.view, content, moment.time_us)
-        for content in every
+        for content in all_contents
     )
     return sorted(filter(None, contents), key=attrgetter("path"))
 

@@ -63,7 +63,7 @@ def twins_by_model(view: View) -> list[tuple[str, int]]:
 
 
 def _counts_by_model(view: View) -> Counter[str]:
-    """Takes a restricted reader's own twins from the stored counts, and examines the exceptions."""
+    """Reads a restricted reader's own twins from the stored counts, and examines the exceptions."""
     counts = schema.twin_counts.c
     twin = alias(schema.twins, "twins_by_model").c
     stored = select(counts.model, func.sum(counts.count)).group_by(counts.model)
@@ -95,8 +95,8 @@ def quantities(view: View, where: Filter = EVERY_TWIN) -> tuple[Quantity, ...]:
 def most_held(view: View, where: Filter = EVERY_TWIN) -> list[Quantity]:
     """Returns the properties and series that such twins have, those of the most twins first.
 
-    Cut a menu in this order, or one twin with many early names would crowd out all others. A unit
-    is given only if all models that name one agree.
+    Cut a menu in this order, so that one twin with many early names cannot crowd out all others.
+    A unit is given only if all models that name one agree.
     """
     models = models_of(view)
     by_key = dict[str, list[Quantity]]()
@@ -214,9 +214,12 @@ def _outer_times(view: View, ids: Select[Any] | list[str]) -> Iterator[tuple[int
     latest_us = chain.block(view, view.height).time_us + DAY_US
     _, private = _private_series(view, ids)
     sums = fleet.sums(view, private, Period.of(_EARLIEST_US, None))
-    for bound in private:
-        if own := sums.get(bound.number):
-            yield from ((own.earliest_us, bound.twin_id), (own.latest_us, bound.twin_id))
+    for private_series in private:
+        if own := sums.get(private_series.number):
+            yield from (
+                (own.earliest_us, private_series.twin_id),
+                (own.latest_us, private_series.twin_id),
+            )
     links, changes = (
         alias(table, "outer_times") for table in (schema.relationships, schema.changes)
     )

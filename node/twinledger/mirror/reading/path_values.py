@@ -86,4 +86,4 @@ def _inside(value: CanonicalValue, names: Sequence[str]) -> Iterator[CanonicalVa
 def private_series(view: View, ids: Sequence[str], path: str) -> list[ReadableSeries]:
     """Returns the private series of the twins `ids` that could hold a path."""
     keys = dict.fromkeys(key for key, _ in typed_lookups.sources_of(path))
-    return [bound for key in keys for bound in bindings.among(view, key, ids)]
+    return [series for key in keys for series in bindings.among(view, key, ids)]

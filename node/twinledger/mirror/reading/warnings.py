@@ -256,10 +256,12 @@ def _of_private_series(scope: Selection, path: str) -> Iterator[str]:
     """Yields the twins whose last samples at a path are hidden, or may not be the last."""
     view = scope.view
     for key in {key: 0 for key, _ in typed_lookups.sources_of(path) if bindings.holders(view, key)}:
-        series = bindings.of_key(view, key)
+        all_series = bindings.of_key(view, key)
         items = latest.items(view, key)
         hidden = [
-            bound.twin_id for bound in series if bound.hidden and not items.get(bound.twin_id)
+            series.twin_id
+            for series in all_series
+            if series.hidden and not items.get(series.twin_id)
         ]
         if named := _selected(scope, hidden):
             yield (
@@ -268,7 +270,7 @@ def _of_private_series(scope: Selection, path: str) -> Iterator[str]:
             )
         doubts = {
             gap: _selected(scope, ids)
-            for gap, ids in latest.doubts(Moment.of(view), series).items()
+            for gap, ids in latest.doubts(Moment.of(view), all_series).items()
         }
         yield from gaps.fleet_warnings({gap: ids for gap, ids in doubts.items() if ids})
 

@@ -90,19 +90,29 @@ def episodes(view: View, inputs: Inputs, period: Period, work: Work) -> tuple[li
     wanted_us = later(period.to_us + condition.duration_us * bool(condition.silent))
     pieces, to_us = scanned(from_us, wanted_us)
     while True:
-        every = [episode for episode in episodes_of(condition, pieces) if episode.overlaps(*period)]
+        overlapping = [
+            episode for episode in episodes_of(condition, pieces) if episode.overlaps(*period)
+        ]
         if to_us < wanted_us:
-            return [episode for episode in every if episode.to_us < to_us], False
-        if every and every[-1].to_us == to_us < END_US and every[-1].state == State.HELD:
+            return [episode for episode in overlapping if episode.to_us < to_us], False
+        if (
+            overlapping
+            and overlapping[-1].to_us == to_us < END_US
+            and overlapping[-1].state == State.HELD
+        ):
             wanted_us = later(to_us + reach_us)
             more, to_us = scanned(to_us, wanted_us)
             pieces += more
-        elif every and every[0].start_us == from_us > 0 and every[0].state in _OF_EPISODES:
+        elif (
+            overlapping
+            and overlapping[0].start_us == from_us > 0
+            and overlapping[0].state in _OF_EPISODES
+        ):
             more, reached_us = scanned(start_us := max(from_us - reach_us, 0), from_us)
             if reached_us < from_us:
-                return every[1:], False
+                return overlapping[1:], False
             pieces = more + pieces
             from_us = start_us
         else:
-            return every, True
+            return overlapping, True
         reach_us *= _WIDENING

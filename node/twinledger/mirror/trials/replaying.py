@@ -212,7 +212,7 @@ class _Replay:
             for source in inputs.sources
             if source.bound and self._is_private(source.bound)
         ]
-        if any(self._as_recorded or gaps.is_closed(view, bound, period) for bound in private):
+        if any(self._as_recorded or gaps.is_closed(view, series, period) for series in private):
             report.blind, report.blind_notes = report.blind + 1, gaps.extra_warnings(view)
             return
         report.twins += 1
@@ -244,8 +244,9 @@ class _Replay:
         report = self._report
         period = self._period
         is_raw = not by_own_times and (self._as_recorded or self._rule.second is not None)
-        for source in () if is_raw else inputs.sources:
-            report.corrections += count_in(view, source.twin_id, source.key, period)
+        if not is_raw:
+            for source in inputs.sources:
+                report.corrections += count_in(view, source.twin_id, source.key, period)
         if by_own_times:
             report.by_own_times += 1
             return own_times.course(view, twin_id, inputs, period, self._work)
@@ -254,7 +255,7 @@ class _Replay:
         return transactions.by_sample(course) if report.each_sample else course
 
     def _is_private(self, series: ReadableSeries) -> bool:
-        """Returns whether a bound series has more in the period than public samples."""
+        """Returns whether a private series has more in the period than public samples."""
         view, period = self._view, self._period
         if gaps.of_series(view, series, period) or fleet.sums(view, [series], period):
             return True
@@ -302,13 +303,15 @@ class _Replay:
         if {*self._paths} != {*condition.paths}:
             inputs = self._inputs(twin_id, condition.paths) or inputs
         period = self._period._replace(from_us=0) if condition.in_total else self._period
-        every, is_whole = history.episodes(self._view, inputs, period, self._episode_work)
+        episodes, is_whole = history.episodes(self._view, inputs, period, self._episode_work)
         self._report.cut_episodes += not is_whole
         path = condition.peak_path
         key = path_in_twin(path)
         unit = next((source.unit for source in inputs.sources if source.key == key), "")
-        self._report.add_episodes(twin_id, unit, every, self._period, self._view.visibility.time_us)
-        return [episode for episode in every if episode.overlaps(*self._period)]
+        self._report.add_episodes(
+            twin_id, unit, episodes, self._period, self._view.visibility.time_us
+        )
+        return [episode for episode in episodes if episode.overlaps(*self._period)]
 
     def _case(self, twin_id: str, inputs: Inputs, course: Course) -> Case:
         view = self._view

@@ -103,11 +103,11 @@ class Report:
     cut_at: str = ""
 
     def add_episodes(
-        self, twin_id: str, unit: str, every: Sequence[Episode], period: Period, now_us: int
+        self, twin_id: str, unit: str, episodes: Sequence[Episode], period: Period, now_us: int
     ) -> None:
-        """Takes a twin's episodes and unchecked stretches; for a total, the earlier ones too."""
+        """Adds a twin's episodes and unchecked stretches; for a total, the earlier ones too."""
         left_us = self.condition.duration_us if self.condition.in_total else 0
-        for episode in every:
+        for episode in episodes:
             if episode.state != State.HELD:
                 if episode.state == State.UNKNOWN:
                     self.counts.unchecked.add(episode.reason)

@@ -151,8 +151,10 @@ class Outlooks:
         ]
         outlook.targets = tuple(filter(None, targets))
         access = charged_access(state, twin, now_us, budget)
-        bound = TwinWithRules(Changed(twin, [rule.name], 0, False), [rule], access, [])
-        turn = Turn(self._own, self._context, budget, (state, Overlay(state)), bound, rule, second)
+        twin_with_rules = TwinWithRules(Changed(twin, [rule.name], 0, False), [rule], access, [])
+        turn = Turn(
+            self._own, self._context, budget, (state, Overlay(state)), twin_with_rules, rule, second
+        )
         if turn.take():
             outlook.at_us = now_us
             return

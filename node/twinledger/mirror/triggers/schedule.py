@@ -115,7 +115,7 @@ class Schedule:
     # Checks.
 
     def put(self, twin_id: str, outlooks: Sequence[Outlook], height: int, now_us: int) -> None:
-        """Takes the result of a twin's check."""
+        """Records the result of a twin's check."""
         earlier = {entry.outlook.rule: entry for entry in self._twins.pop(twin_id, ())}
         for entry in earlier.values():
             self._unlist(entry)
@@ -258,9 +258,11 @@ class Schedule:
         """Returns ready entries of the owner and the rule whose turn it is. They stay ready."""
         self._paused = {lane: until for lane, until in self._paused.items() if until > now_us}
         turn = self._ready.next_turn(self._paused)
+        if turn is None:
+            return []
         batch = list[Entry]()
         size = 0
-        for entry in () if turn is None else turn[1]:
+        for entry in turn[1]:
             size = size + entry.size
             size_max = min(size_max, entry.batch_max)
             if batch and size > size_max:

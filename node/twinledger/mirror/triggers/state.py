@@ -34,6 +34,7 @@ class RuleState:
     def keys_after(self, prefix: bytes, after: bytes, count: int) -> list[bytes]:
         """Returns the first `count` keys with a prefix that are greater than `after`."""
         keys: list[bytes] = []
+        after = max(after, prefix)
         while len(keys) < count:
             row = first_row(self._connection, _NEXT, (after, prefix + b"\xff"))  # keys are ASCII
             if row is None:
@@ -42,7 +43,11 @@ class RuleState:
         return keys
 
     def tally(self, key: bytes) -> int:
-        """Counts from the records, up to 2: a decision only tells none, one and several apart."""
+        """Derives a tally from the records, as exactly as a rule's decision needs it.
+
+        Properties and relationships are counted only up to 2, since a decision only tells none,
+        one and several apart. Likewise, a sum of targets' ids covers at most two targets.
+        """
         if key == CUSTODY_TALLY:  # it only saves a read
             return 1
         if key.startswith(FLEETS):

@@ -315,11 +315,11 @@ def _scan[Entry](
 
 
 def _slice[Entry](
-    every: list[Entry], paging: Paging, limit: int
+    entries: list[Entry], paging: Paging, limit: int
 ) -> tuple[list[Entry], tuple[int] | None]:
     start = max(0, paging.position[0]) if paging.position else 0
     end = start + limit
-    return every[start:end], (end,) if end < len(every) else None
+    return entries[start:end], (end,) if end < len(entries) else None
 
 
 def _page(result: list[Any], paging: Paging, last: Sequence[object] | None) -> Json:

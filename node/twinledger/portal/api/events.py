@@ -165,7 +165,7 @@ class _Stream:
         if start is not None:
             await self._wait_beyond(start.cursor.height - 1, CATCHING_UP_S)
         first = await self._read(start, live.NOTHING_AWAITED)
-        headers = {"X-Accel-Buffering": "no"}  # or nginx would hold events back
+        headers = {"X-Accel-Buffering": "no"}  # otherwise nginx would hold events back
         named = () if self.prefix else self.twin_ids
         notes = await self.api_request.ask(
             lambda view: [*live.warnings(view, named, is_wanted=self.private)]

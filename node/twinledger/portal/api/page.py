@@ -63,9 +63,10 @@ def page(document: Mapping[str, Any], prefix: str = "") -> str:
 
 def sections(document: Mapping[str, Any]) -> dict[str, list[Section]]:
     """Returns the routes and then the types, by topic."""
-    every = [*_operations(document["paths"]), *_components(document["components"])]
+    all_sections = [*_operations(document["paths"]), *_components(document["components"])]
     return {
-        topic: list(group) for topic, group in groupby(every, key=lambda section: section.topic)
+        topic: list(group)
+        for topic, group in groupby(all_sections, key=lambda section: section.topic)
     }
 
 

@@ -16,6 +16,7 @@ from twinledger.core.ledger.transaction import TransactionId
 from twinledger.core.twins.records import Origin
 from twinledger.mirror.reading.answers import Bucket, Chart, ListedTwin, Sample, Value
 from twinledger.portal.api import (
+    alarms,
     chain,
     consortium,
     contents,
@@ -37,21 +38,23 @@ from twinledger.portal.web.settings import API_PREFIX
 
 router: Final = APIRouter(prefix=API_PREFIX, generate_unique_id_function=lambda route: route.name)
 
-_PARTS: Final = (
-    writing,
-    twins,
-    contents,
-    series,
-    graphs,
-    chain,
-    submitting,
-    events,
-    rules,
-    predictions,
-    consortium,
+_ROUTERS: Final = (
+    writing.router,
+    twins.router,
+    contents.router,
+    series.router,
+    graphs.router,
+    chain.router,
+    submitting.router,
+    events.router,
+    rules.router,
+    alarms.router,
+    rules.trial_router,
+    predictions.router,
+    consortium.router,
 )
-for _part in _PARTS:
-    router.include_router(_part.router)
+for _part in _ROUTERS:
+    router.include_router(_part)
 
 _INTRODUCTION: Final = """\
 One member's copy of a ledger of digital twins. Every answer comes from certified blocks, and has

@@ -34,6 +34,7 @@ from twinledger.core.ledger.wire import is_repeated
 from twinledger.core.proofs.series.gaps import Gap
 from twinledger.core.twins.access_rules import Subject
 from twinledger.core.twins.series.range_totals import Totals
+from twinledger.mirror.alarms.answers import EpisodeOrGap
 from twinledger.mirror.reading.answers import PRIVATE_FIELDS, Link, ListedTwin, Page, TwinDetail
 from twinledger.mirror.reading.chain import Transaction
 from twinledger.mirror.reading.consortium import ProposalDetail
@@ -50,6 +51,8 @@ DEFINITIONS: Final[dict[str, Schema]] = {
 }
 """The named schemas to which the results of `schema_of` refer."""
 _DEFINED: Final[dict[str, object]] = {}
+_PUBLISHED_NAMES: Final[dict[type, str]] = {EpisodeOrGap: "Spell"}
+"""Schemas not named after their records. Generated clients name their types after the schemas."""
 
 _REFERENCE: Final = "#/components/schemas/"
 _HEX: Final = {"type": "string", "pattern": "^([0-9a-f]{2})*$"}
@@ -162,7 +165,7 @@ def _class(kind: Any) -> Schema:
     if hasattr(kind, "__supertype__"):  # a NewType
         return schema_of(kind.__supertype__)
     if dataclasses.is_dataclass(kind) and isinstance(kind, type):
-        return _named(kind.__name__, kind, _record)
+        return _named(_PUBLISHED_NAMES.get(kind, kind.__name__), kind, _record)
     if isinstance(kind, type) and issubclass(kind, Message):
         return _message(kind.DESCRIPTOR)
     if isinstance(kind, type) and issubclass(kind, Flag):

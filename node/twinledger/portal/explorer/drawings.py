@@ -10,7 +10,7 @@ from twinledger.core.ledger.limits import SECOND_US
 from twinledger.core.ledger.untrusted import shortened
 from twinledger.core.proofs.wording.phrases import plural
 from twinledger.mirror.alarms import sentences
-from twinledger.mirror.alarms.answers import Spell
+from twinledger.mirror.alarms.answers import EpisodeOrGap
 from twinledger.mirror.alarms.backdrops import Backdrop, Limit
 from twinledger.mirror.reading.answers import Bucket, Chart, Page, is_series
 from twinledger.mirror.reading.series.plots import Plot, Reading, Replaced
@@ -103,7 +103,7 @@ def _limit_label(limit: Limit, number: float, chart: Chart, model: Vocabulary) -
     return f"{shortened(limit.rule.partition('/')[2], _NAME_MAX)}: {text}"
 
 
-def episodes_caption(page: Page[Spell]) -> str:
+def episodes_caption(page: Page[EpisodeOrGap]) -> str:
     """Returns `2 episodes, 50 minutes in all`, and says so if a time was not checked."""
     spells = [spell for spell in page.items if not spell.not_checked]
     reasons = sorted({spell.not_checked for spell in page.items} - {""})

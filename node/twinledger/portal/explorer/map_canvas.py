@@ -62,7 +62,7 @@ def read(
         numbers(width, list(plan.lines)) if width else {},
         maps.positions(view, plan.sources, list(plan.dots), time_us) if plan.moving else None,
         frozenset(
-            (bound.twin_id, key) for key in keys for bound in among(view, key, plan.twin_ids)
+            (series.twin_id, key) for key in keys for series in among(view, key, plan.twin_ids)
         ),
     )
 

@@ -89,7 +89,7 @@ def mount(app: FastAPI) -> None:
 
     NiceGUI is one object in a process, so only one such application may run at a time.
     """
-    core.app.middleware_stack = None  # or an application after the first could not be made
+    core.app.middleware_stack = None  # otherwise an application after the first could not be made
     core.app.user_middleware.clear()
     # No page needs NiceGUI's pool of processes, which starts a child that outlives a killed mirror.
     run.setup = lambda: None

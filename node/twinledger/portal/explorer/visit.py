@@ -237,12 +237,17 @@ def _readable_bindings(
     twin_ids = defaultdict[str, list[str]](list)
     for twin_id, key in series:
         twin_ids[key].append(twin_id)
-    private = (bound for key, ids in twin_ids.items() for bound in bindings.among(view, key, ids))
+    private = (
+        private_series
+        for key, ids in twin_ids.items()
+        for private_series in bindings.among(view, key, ids)
+    )
     return {
-        (bound.twin_id, bound.key): {
-            (number, expired(bound.bindings[number].collection)) for number in bound.readable
+        (private_series.twin_id, private_series.key): {
+            (number, expired(private_series.bindings[number].collection))
+            for number in private_series.readable
         }
-        for bound in private
+        for private_series in private
     }
 
 

@@ -169,7 +169,7 @@ class Editions:
                 await asyncio.sleep(self._read_at_s + 1 / READS_PER_S - time.monotonic())
                 self._read_at_s, confirmed = time.monotonic(), self.confirmed
                 content = await asyncio.to_thread(self._read, settings, twin_id)
-                if settings is self._settings:  # or it may have been withdrawn meanwhile
+                if settings is self._settings:  # otherwise it may have been withdrawn meanwhile
                     if isinstance(content, PublicContent):
                         return self._keep(twin_id, self._edit(content, settings, confirmed))
                     return self._keep(twin_id, content)

@@ -311,7 +311,9 @@ def replace(path: Path, old: PublicSettings | None, new: PublicSettings) -> None
     Raises:
         LedgerError: CONFIG_INVALID, also in the folder of another user.
     """
-    unused = set() if new.withdrawn_models else {"withdrawn_models"}
+    unused = set[str]()
+    if not new.withdrawn_models:
+        unused.add("withdrawn_models")
     content = new.model_dump(mode="json", exclude_none=True, exclude=unused)
     content |= {name: content.pop(name) for name in Selection.model_fields}  # the long ones last
     with errors_naming(path), durable.locked(path.parent):

@@ -137,7 +137,7 @@ async def _ask_node(
     mirror: Mirror, identity: str, number: int
 ) -> Mapping[str, TwinCondition] | None:
     """Returns the conditions whole, as the mirror may read them; None without an answer."""
-    if mirror.follower.progress.node is None:  # or each offer of an inbox would wait for it
+    if mirror.follower.progress.node is None:  # otherwise each offer of an inbox would wait for it
         return None
     try:
         async with mirror.at_node(identity) as ledger:
@@ -224,14 +224,14 @@ def _twin(offered: Offered, condition: TwinCondition | None, marked: list[Mark])
         return result
     for alarm in condition.alarms:
         alarms.setdefault(alarm.name, OfferedAlarm(alarm.name, alarm.count, alarm.first_us, None))
-    every = [*_values(condition)]
-    values = tuple(value for value in every if rights.reads(TwinId(twin.twin_id), value.key))
+    all_values = [*_values(condition)]
+    values = tuple(value for value in all_values if rights.reads(TwinId(twin.twin_id), value.key))
     return replace(
         result,
         alarms=tuple(alarms.values()),
         has_hidden_alarms=condition.has_hidden_alarms,
         values=values,
-        has_other_values=len(values) < len(every)
+        has_other_values=len(values) < len(all_values)
         or bool(condition.twin and condition.twin.partial),
         parts_left=condition.parts_left,
         stays_with=condition.stays_with,
@@ -336,10 +336,10 @@ async def check_posted(
     """
     members = {author.partition("/")[0] for author in authors}
     findings = []
-    every = (
+    all_operations = (
         step for operation in operations for step in (operation, *operation.ask_approval.operations)
     )
-    if any(operation.hand_over.receiver in members for operation in every):
+    if any(operation.hand_over.receiver in members for operation in all_operations):
         why = "they are checked only when a receiver approves an offer"
         findings.append(Finding("NOT_CHECKED", _UNCHECKED.format(why)))
     numbers = sorted(

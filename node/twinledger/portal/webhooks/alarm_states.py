@@ -34,7 +34,7 @@ from twinledger.portal.webhooks.settings import Hook
 from twinledger.portal.webhooks.spans import Mark
 
 CHANGES_EXAMINED = 200
-"""Those of one store that one query looks at."""
+"""How many changes of one store a query looks at."""
 _NEAR_US: Final = 10 * SECOND_US
 """A store that is further behind the newest block may still be busy with history."""
 _RAISED: Final = "alarm.raised"

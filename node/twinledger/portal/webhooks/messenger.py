@@ -220,7 +220,7 @@ class Messenger(Runner):
             if is_whole or not digest.count:
                 return digest, is_whole
             if digest.count >= ALARMS_MAX:
-                if digest.raised:  # or the message would hide new alarms
+                if digest.raised:  # otherwise the message would hide new alarms
                     await self._ask(partial(_cut, digest), has_lake=True)
                 return digest, False
 

@@ -31,7 +31,7 @@ class Note:
 
     @classmethod
     def of(cls, subject: str, sentence: str, link: str) -> "Note":
-        """Takes texts that users have a part in, such as the twin id `evil.example`."""
+        """Builds a note from texts that users can influence, such as a twin id `evil.example`."""
         return cls(_inert(subject), _inert(sentence), link)
 
 

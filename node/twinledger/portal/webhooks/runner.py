@@ -232,8 +232,10 @@ class Runner(ABC):
         """Notes how a request has ended."""
         self._posted = self._posted + 1
         self._posted_height = height
-        self._delivered += failure is None
-        self._failures += failure is not None
+        if failure is None:
+            self._delivered += 1
+        else:
+            self._failures += 1
         if failure and failure.status == HTTPStatus.GONE:
             self._book.stop()
 

@@ -22,8 +22,8 @@ from twinledger.system.credentials.diagnosis import probe
 from twinledger.system.credentials.key_files import (
     AskPassphrase,
     read_key,
-    read_public,
     read_signing_key,
+    read_without_unsealing,
 )
 from twinledger.system.credentials.node_keys import (
     LOG,
@@ -86,7 +86,7 @@ def owner(settings: Configuration) -> str:
     Raises:
         LedgerError: KEY_EXPOSED; CONFIG_INVALID, naming file and fault.
     """
-    return read_public(transport_files(settings.keys.folder)[0], Purpose.TRANSPORT).name
+    return read_without_unsealing(transport_files(settings.keys.folder)[0], Purpose.TRANSPORT).name
 
 
 def rotate(
@@ -194,7 +194,7 @@ def _current_passphrase(folder: Path, ask: AskPassphrase) -> bytes | None:
         LedgerError: KEY_LOCKED if the passphrase is missing or wrong.
     """
     file = transport_files(folder)[0]
-    if read_public(file, Purpose.TRANSPORT).seal is None:
+    if read_without_unsealing(file, Purpose.TRANSPORT).seal is None:
         return None
     passphrase = ask(file)
     # Verify it: the node cannot open keys that are sealed with different passphrases.

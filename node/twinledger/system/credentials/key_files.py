@@ -88,7 +88,7 @@ def read_key(
     Raises:
         LedgerError: KEY_EXPOSED, KEY_LOCKED; CONFIG_INVALID, naming the file and what is wrong.
     """
-    return _unsealed(path, read_public(path, purpose), ask)
+    return _unsealed(path, read_without_unsealing(path, purpose), ask)
 
 
 def _unsealed(path: Path, stored: StoredKey, ask: AskPassphrase) -> StoredKey:
@@ -114,8 +114,8 @@ def _opened(stored: StoredKey, passphrase: bytes) -> StoredKey:
         return stored.opened(verbatim)
 
 
-def read_public(path: Path, purpose: Purpose) -> StoredKey:
-    """Reads a key file without unsealing it.
+def read_without_unsealing(path: Path, purpose: Purpose) -> StoredKey:
+    """Reads a key file without a passphrase. The result has the private key, unless it is sealed.
 
     Raises:
         LedgerError: KEY_EXPOSED; CONFIG_INVALID, naming the file and what is wrong.

@@ -30,8 +30,8 @@ from twinledger.system.credentials.key_files import (
     AskPassphrase,
     passphrase_of_environment,
     read_key,
-    read_public,
     read_signing_key,
+    read_without_unsealing,
     stored_signing_key,
     write_key,
 )
@@ -148,7 +148,7 @@ def check_public_keys(folder: Path, record: Node) -> None:
             BAD_CERTIFICATE.
     """
     witness, log = (
-        read_public(_signing_files(folder, name)[0], purpose).public_key
+        read_without_unsealing(_signing_files(folder, name)[0], purpose).public_key
         for name, purpose in _PURPOSES.items()
     )
     held = public_transports(folder)
@@ -163,7 +163,10 @@ def public_transports(folder: Path) -> list[bytes]:
     Raises:
         LedgerError: KEY_EXPOSED; CONFIG_INVALID, naming file and fault.
     """
-    return [read_public(path, Purpose.TRANSPORT).public_key for path in transport_files(folder)]
+    return [
+        read_without_unsealing(path, Purpose.TRANSPORT).public_key
+        for path in transport_files(folder)
+    ]
 
 
 def add_transport(folder: Path, name: str, passphrase: bytes | None = None) -> bytes:
@@ -190,7 +193,7 @@ def public_keys(folder: Path, name: str) -> list[bytes]:
         LedgerError: KEY_EXPOSED; CONFIG_INVALID, naming file and fault.
     """
     files = filter(paths.exists, _signing_files(folder, name))
-    return [read_public(path, _PURPOSES[name]).public_key for path in files]
+    return [read_without_unsealing(path, _PURPOSES[name]).public_key for path in files]
 
 
 def add_signing_key(
@@ -224,7 +227,7 @@ def forget_signing_keys(folder: Path, name: str, keep: Iterable[bytes]) -> None:
     """Deletes all witness or log key files except those with a public key in `keep`."""
     retained = set(keep)
     for path in _signing_files(folder, name):
-        if read_public(path, _PURPOSES[name]).public_key not in retained:
+        if read_without_unsealing(path, _PURPOSES[name]).public_key not in retained:
             path.unlink()
 
 
@@ -256,7 +259,7 @@ def _signing_files(folder: Path, name: str) -> list[Path]:
 def _file_of(folder: Path, name: str, public_key: bytes) -> Path | None:
     for path in _signing_files(folder, name):
         _require(path)
-        if read_public(path, _PURPOSES[name]).public_key == public_key:
+        if read_without_unsealing(path, _PURPOSES[name]).public_key == public_key:
             return path
     return None
 
@@ -276,7 +279,8 @@ def _replacement_files(folder: Path, node_id: NodeId) -> dict[str, Path]:
         name: path
         for name, path in newest.items()
         # Another node's keys in this folder are a mistake, however new they are.
-        if path is not None and read_public(path, purposes[name]).name.endswith(f"/{node_id}")
+        if path is not None
+        and read_without_unsealing(path, purposes[name]).name.endswith(f"/{node_id}")
     }
 
 
@@ -286,7 +290,7 @@ def forget_transports(folder: Path, keep: Iterable[bytes]) -> None:
     obsolete = [
         path
         for path in transport_files(folder)
-        if read_public(path, Purpose.TRANSPORT).public_key not in retained
+        if read_without_unsealing(path, Purpose.TRANSPORT).public_key not in retained
     ]
     for path in obsolete:
         path.unlink()

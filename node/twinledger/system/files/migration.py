@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Final, TypeAlias
 
 Progress: TypeAlias = Callable[[int, int], None]
-"""Takes how many items are done, and how many there are."""
+"""Called with the number of items that are done, and their total."""
 
 _LOG_EVERY_PERCENT: Final = 5
 

@@ -16,7 +16,7 @@ def expanded(pattern: str) -> list[str]:
 
 
 def for_shell(command: str) -> str:
-    """Takes a command that `shlex` quoted, and returns it as this platform's shells read it.
+    """Rewrites a command that `shlex` quoted, so that this platform's shells can read it.
 
     On Windows that is PowerShell, and also cmd if the quoted words are ordinary names and paths.
     A second call changes nothing.

@@ -13,7 +13,7 @@ from twinledger.core.consortium.files.join_file import LOG_LINE, WITNESS_LINE, J
 from twinledger.core.consortium.governance.protocol import NEWEST_VERSION
 from twinledger.core.consortium.nodes import NodeCertificate
 from twinledger.core.ledger.key_file import Purpose
-from twinledger.system.credentials.key_files import read_public
+from twinledger.system.credentials.key_files import read_without_unsealing
 from twinledger.system.credentials.node_keys import NodeKeys
 
 
@@ -148,7 +148,7 @@ def test_keys_are_sealed_on_demand_and_the_passphrase_never_comes_as_an_argument
     assert code_of(run, *arguments) == "KEY_LOCKED"
     monkeypatch.setenv("TWINLEDGER_PASSPHRASE", "open sesame")
     json_of(run, *arguments)
-    assert read_public(path, Purpose.IDENTITY).seal is not None
+    assert read_without_unsealing(path, Purpose.IDENTITY).seal is not None
 
 
 def test_a_join_file_of_a_second_node_names_the_existing_admin(run: Run, tmp_path: Path) -> None:

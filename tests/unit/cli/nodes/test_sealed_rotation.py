@@ -13,7 +13,7 @@ from twinledger.cli.shell import passphrases
 from twinledger.client import Identity, Profile
 from twinledger.core.ledger.key_file import Purpose
 from twinledger.server.maintenance import key_rotation as signing
-from twinledger.system.credentials.key_files import read_key, read_public
+from twinledger.system.credentials.key_files import read_key, read_without_unsealing
 from twinledger.system.credentials.node_keys import (
     LOG,
     WITNESS,
@@ -71,7 +71,7 @@ def operations(node: FakeNode) -> list[operation_pb2.Operation]:
 
 def sealed_with(path: Path, purpose: Purpose, passphrase: str) -> bytes:
     """The public half of a key that is sealed, and that this opens."""
-    assert read_public(path, purpose).seal is not None
+    assert read_without_unsealing(path, purpose).seal is not None
     return read_key(path, purpose, lambda _: passphrase.encode()).public_key
 
 

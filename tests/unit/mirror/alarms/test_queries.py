@@ -7,6 +7,7 @@ import pytest
 from tests.support.execution.chain import MAKER, START_US, key_proof, signer
 from tests.support.execution.ruling import MODEL, adopted, definition
 from tests.support.mirror.mirrored import Mirrored
+from tests.support.mirror.open_alarms import open_count
 from tests.support.mirror.story import execute, opened, pruned, refused
 from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
@@ -106,7 +107,7 @@ def test_groups_have_a_count_and_their_newest_alarm(mirrored):
     assert (door.newest.value, door.newest.value_left_out) == (None, True)
     (closed,) = ask(mirrored.database, ADMIN, queries.groups, AlarmFilter(closed=True)).items
     assert (closed.count, closed.newest.version) == (2, 4)
-    counts = [ask(mirrored.database, each, queries.open_count) for each in (ADMIN, GUEST)]
+    counts = [ask(mirrored.database, each, open_count) for each in (ADMIN, GUEST)]
     assert counts == [(5, False), (3, False)]
 
 
@@ -167,7 +168,7 @@ def test_the_work_of_a_page_does_not_grow_with_the_number_of_alarms(tmp_path):
             driver_of(connection).set_progress_handler(lambda: hundreds.append(""), 100)
             for identity in (ADMIN, GUEST):
                 view = View.open(connection, identity, START_US)
-                queries.open_count(view)
+                open_count(view)
                 for where in ({}, {"twin_id": "a"}, {"name": "door"}, {"model": "Fan"}):
                     first = queries.page(view, AlarmFilter.of(**where), limit=3)
                     assert queries.page(

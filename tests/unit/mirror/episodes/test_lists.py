@@ -8,6 +8,7 @@ import pytest
 from tests.support.execution.chain import UTILITY
 from tests.support.execution.ruling import MODEL, adopted, definition
 from tests.support.mirror.episodes import GUEST, ask, at, let_guest_read, spell
+from tests.support.mirror.open_alarms import open_count
 from twinledger.client import operations as op
 from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.errors import LedgerError
@@ -39,7 +40,7 @@ def test_a_missed_alarm_is_listed_with_its_figures_until_it_is_closed(box):
     assert (alarm.firings, alarm.rule, alarm.is_private) == (0, f"{RULE}@1", box.is_private)
     assert alarm.summary.startswith("box: warm from ")
     assert alarm.summary.endswith(" UTC, 1 hour, peak 12 (over, with gaps in the data).")
-    assert ask(box, queries.open_count) == (1, False)
+    assert ask(box, open_count) == (1, False)
     assert ask(box, queries.closable, 5) == ([("box", "warm")], False)
     box.run(op.close_alarm("box", "warm", alarm.version, "door shut"))
     (closed,) = listed(box, closed=True)
@@ -204,7 +205,7 @@ def test_who_is_no_reader_gets_the_same_warning_with_and_without_a_private_alarm
 
     def answers():
         page = ask(private, queries.page, identity=GUEST)
-        count = ask(private, queries.open_count, identity=GUEST)
+        count = ask(private, open_count, identity=GUEST)
         return page.items, page.warnings, count
 
     quiet = answers()
@@ -345,7 +346,7 @@ def test_a_missed_alarm_about_a_related_twin_is_only_for_those_who_may_read_that
         page = ask(public, query, identity=GUEST)
         assert (page.items, "you may not read" in page.warnings[0]) == ((), True)
     public.run(op.put_rule("secret", op.rule(f"identity:{GUEST}", [Permission.READ])))
-    assert ask(public, queries.open_count, identity=GUEST) == (1, False)
+    assert ask(public, open_count, identity=GUEST) == (1, False)
 
 
 @pytest.mark.parametrize(
@@ -363,7 +364,7 @@ def test_no_alarm_dates_a_hidden_reading_of_a_twin_that_was_related(public, heat
     )
     assert len(listed(public)) == 1
     assert ask(public, queries.groups, identity=GUEST).items == ()
-    assert ask(public, queries.open_count, identity=GUEST) == (0, False)
+    assert ask(public, open_count, identity=GUEST) == (0, False)
 
 
 def test_no_closing_covers_or_dates_a_private_alarm_that_waits_after_a_restart(private):

@@ -6,6 +6,7 @@ from tests.support.execution.chain import MAKER, START_US, UTILITY, key_proof, s
 from tests.support.execution.protocol_2 import correcting
 from tests.support.execution.ruling import adopted, definition
 from tests.support.mirror.mirrored import Mirrored
+from tests.support.mirror.open_alarms import open_count
 from tests.support.mirror.story import refused
 from tests.support.servers.postgres import empty_database
 from tests.support.twins.build import model
@@ -307,11 +308,11 @@ def test_a_reader_of_one_path_learns_only_what_that_path_says(plant):
         listed = plant.ask(alarms.page, where, by=GUEST).items
         groups = plant.ask(alarms.groups, where, by=GUEST).items
         assert [each.newest for each in groups] == [*listed]
-        assert plant.ask(alarms.open_count, by=GUEST) == (others + len(listed), False)
+        assert plant.ask(open_count, by=GUEST) == (others + len(listed), False)
         assert "secret" not in repr((firings, listed))
         return [each.notice for each in firings], [each.name for each in listed]
 
-    others, _ = plant.ask(alarms.open_count, by=GUEST)
+    others, _ = plant.ask(open_count, by=GUEST)
     assert learnt() == ([], [])
     with refused(Code.TWIN_NOT_FOUND):
         plant.ask(bindings.of_twin, "hoist", by=GUEST)

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from twinledger.core.ledger.limits import DAY_US, HOUR_US
-from twinledger.mirror.alarms.answers import Spell
+from twinledger.mirror.alarms.answers import EpisodeOrGap
 from twinledger.mirror.alarms.backdrops import Backdrop
 from twinledger.mirror.reading.answers import Bucket, Chart, Page
 from twinledger.mirror.reading.series.plots import Plot, Reading
@@ -76,23 +76,26 @@ def test_old_values_stand_where_they_were_and_an_absurd_one_beyond_all_on_its_si
 
 
 def test_a_chart_opens_around_an_alarm_that_is_too_old_and_short_to_be_seen() -> None:
-    spell = Spell(DAY_US, DAY_US + HOUR_US)
+    spell = EpisodeOrGap(DAY_US, DAY_US + HOUR_US)
     assert around(spell, 20 * DAY_US) == (DAY_US - 3 * HOUR_US, DAY_US + 4 * HOUR_US)
     assert around(spell, DAY_US + 23 * HOUR_US) is None
-    assert around(Spell(DAY_US, None), 20 * DAY_US) is None
+    assert around(EpisodeOrGap(DAY_US, None), 20 * DAY_US) is None
 
 
 def test_an_episode_in_the_last_bucket_of_a_band_is_drawn() -> None:
-    backdrop = Backdrop((), {"maker/cold": Page((Spell(HOUR_US, DAY_US),), None, 1)}, ())
+    backdrop = Backdrop((), {"maker/cold": Page((EpisodeOrGap(HOUR_US, DAY_US),), None, 1)}, ())
     drawing = drawings.with_backdrop(drawings.of_plot(Plot(CHART), PLAIN), CHART, backdrop, PLAIN)
     assert drawing.episodes == [(0, DAY_US, "")]
 
 
 def test_a_time_that_was_not_checked_never_reads_as_no_episode() -> None:
-    def caption(*spells: Spell, warnings: tuple[str, ...] = ()) -> str:
+    def caption(*spells: EpisodeOrGap, warnings: tuple[str, ...] = ()) -> str:
         return drawings.episodes_caption(Page(spells, None, 1, warnings=warnings))
 
-    hidden, hour = Spell(0, 1, not_checked="they are private"), Spell(1, HOUR_US, HOUR_US)
+    hidden, hour = (
+        EpisodeOrGap(0, 1, not_checked="they are private"),
+        EpisodeOrGap(1, HOUR_US, HOUR_US),
+    )
     assert caption() == "no episode"
     assert caption(hidden) == "not all of this time was checked, since they are private"
     assert caption(warnings=("late",)) == "not all of this time was checked"

@@ -169,7 +169,7 @@ def grant_column(connection: Connection, table: str, column: str, sources: Seque
 
 
 def _keep_readers_of(connection: Connection, sources: Sequence[str], target: str) -> None:
-    """Takes a new table or view from each role that may not read the whole of all its sources."""
+    """Revokes a new table or view from each role that may not read all its sources in full."""
     secured = "SELECT 1 FROM pg_class WHERE oid = to_regclass(:name) AND relrowsecurity"
     for source in sources:
         grants = [] if _rows(connection, secured, source) else _rows(connection, _GRANTS, source)

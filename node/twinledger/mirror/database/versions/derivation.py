@@ -107,7 +107,7 @@ class Derivation:
         return summaries_of_twin(self._connection, self._twin_id, version, heights)
 
     def _take_packed(self, versions: list[tuple[bytes, int, bytes]]) -> None:
-        """Takes those of a checkpoint's versions that no row has replaced by its height."""
+        """Keeps the checkpoint's versions that no row has replaced by its height."""
         heights = range(min([height for _, height, _ in versions]), self._covered.stop)
         next_rows = first_rows(self._connection, [key for key, _, _ in versions], heights)
         newest_rows = self._load([key for key, row in next_rows.items() if row <= self.height])

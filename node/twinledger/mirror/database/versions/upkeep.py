@@ -68,7 +68,7 @@ class Upkeep:
             work.steps.close()
 
     def advance(self, connection: Connection, seconds: float) -> None:
-        """Takes steps in the open transaction for about so long, and at least one."""
+        """Runs at least one step in the open transaction, and more for about `seconds`."""
         deadline = time.monotonic() + seconds
         work = self._work
         if work and lookups.range_with(connection, work.height).start != work.first_covered:

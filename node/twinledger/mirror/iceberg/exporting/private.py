@@ -66,6 +66,7 @@ class PrivateExport:
                 paths.exists(self._folder) or bool(plan.stale)
             )
             if erases:
+                # Clear the stored mark, so that the erasure stays due if this turn is interrupted.
                 done._replace(mark="").save(self._folder)
         height = draft.state.private_height
         end_s = time.monotonic() + TURN_SECONDS
@@ -113,7 +114,10 @@ class PrivateExport:
         )
 
     def _require_erased(self, rows: PrivateRows, draft: Draft) -> None:
-        """Waits at the start, or a mirror from a backup would export what was erased since."""
+        """Raises MIRROR_NOT_READY after a start, until the lake has caught up with the erasures.
+
+        Otherwise a mirror that was restored from a backup would export what was erased since.
+        """
         if self._awaited_height is None:
             self._awaited_height = draft.newest if self._is_holder(rows) else 0
         if self._awaited_height and (
@@ -134,16 +138,16 @@ class PrivateExport:
         }
         height = report.height if self._is_holder(rows) else draft.newest
         plan = _Plan(height, notes, purge, rows.first_days(purge.time_us), [], [])
-        every = set[str]()
+        wanted_runs = set[str]()
         own_days = (day for (day,) in manifest.run("SELECT DISTINCT day FROM files"))
         for day in sorted({*own_days, *draft.days}):
             wanted = rows.sources(day, plan.first_days, self._secret).keys()
-            every |= wanted
+            wanted_runs |= wanted
             if any(file.damaged or file.run not in wanted for file in draft.days[day]):
                 plan.stale.append(day)
             elif wanted - {file.run for file in draft.days[day]} - self._empty_runs:
                 plan.lacking.append(day)
-        self._empty_runs &= every
+        self._empty_runs &= wanted_runs
         return plan
 
     def _export_day(self, draft: Draft, day: int, plan: _Plan) -> _Plan:
@@ -171,7 +175,8 @@ class PrivateExport:
                 runs[file.run].append(file)
             before = rows_left
             rows_left = sum(wanted[run].file.rows for run in due)
-            setbacks += before is not None and rows_left >= before
+            if before is not None and rows_left >= before:
+                setbacks += 1
             if setbacks > _ATTEMPTS_MAX:
                 raise LedgerError(Code.LAKE_UNAVAILABLE, "it is slower than the samples arrive")
         self._empty_runs.update(run for run in wanted if not runs[run])

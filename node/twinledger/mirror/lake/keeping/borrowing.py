@@ -1,4 +1,4 @@
-"""Takes from a day's seal those segments that the node no longer has."""
+"""Recovers from a day's seal the segments that the node no longer has."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator

@@ -35,11 +35,11 @@ def apply_corrections(work: Work, day: int, samples: list[File], corrections: li
     store = work.store
     if not (files := store.manifest.files("kind = ? AND day = ?", Kind.CORRECTIONS, day)):
         return
-    every = store.scan(Kind.CORRECTIONS, files)
+    all_corrections = store.scan(Kind.CORRECTIONS, files)
     moments = f"""(SELECT {_MOMENT} FROM {store.scan(Kind.CORRECTIONS, corrections)} UNION
         SELECT {_MOMENT} FROM {store.scan(Kind.SAMPLES, samples)}
-        SEMI JOIN (SELECT {_MOMENT} FROM {every}) {_AT_MOMENT})"""
-    touched = f"(FROM {every} SEMI JOIN {moments} {_AT_MOMENT})"
+        SEMI JOIN (SELECT {_MOMENT} FROM {all_corrections}) {_AT_MOMENT})"""
+    touched = f"(FROM {all_corrections} SEMI JOIN {moments} {_AT_MOMENT})"
     parts = -(-store.rows(f"SELECT count(*) FROM {touched}")[0][0] // _PART_ROWS)
     matched = defaultdict[DayId, list[File]](list)
     slots = defaultdict[DayId, set[int]](set)

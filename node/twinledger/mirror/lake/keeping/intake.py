@@ -152,7 +152,7 @@ class _Batch:
 
 
 class Intake:
-    """Takes in the segments that the manifest lists as waiting or missing."""
+    """Fetches and stores the segments that the manifest lists as waiting or missing."""
 
     def __init__(self, work: Work) -> None:
         self._work, self._manifest = work, work.store.manifest
@@ -161,7 +161,7 @@ class Intake:
         """Each with its author and collection, or with nothing if it is a retry."""
 
     def run(self) -> bool:
-        """Takes in for about a second at most; returns whether any call has ended."""
+        """Works for about a second at most; returns whether any call has ended."""
         work = self._work
         batches = dict[DayId, _Batch]()
         size = 0

@@ -203,7 +203,7 @@ class Sealing:
         return [self._manifest.value(query, *at, segments) for query in (newest, omitted)]
 
     def _note_checked(self, at: DayId, root: bytes, segments: int, version: object) -> None:
-        if self._version(at, segments) == version:  # or else late bytes came meanwhile
+        if self._version(at, segments) == version:  # otherwise late bytes came meanwhile
             self._manifest.set_day(at, checked_root=root)
 
     def _seal_if_due(self, at: DayId, record: Day, is_outdated: bool) -> None:

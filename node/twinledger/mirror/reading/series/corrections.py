@@ -126,8 +126,10 @@ def page(
 def _private_series(
     view: View, twin_id: str | None, name: str | None, period: Period
 ) -> list[ReadableSeries]:
-    series = changes.corrected(view, period) if twin_id is None else bindings.of_twin(view, twin_id)
-    return [bound for bound in series if name is None or bound.key == SERIES_PREFIX + name]
+    all_series = (
+        changes.corrected(view, period) if twin_id is None else bindings.of_twin(view, twin_id)
+    )
+    return [series for series in all_series if name is None or series.key == SERIES_PREFIX + name]
 
 
 def of_private(view: View, change: Correction) -> CorrectedSample:

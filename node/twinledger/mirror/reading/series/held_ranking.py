@@ -102,11 +102,11 @@ def rank(
 
     twins = _grouped(entries, lambda share: (share.twin_id, share.member))
     members = _grouped(entries, lambda share: (share.member,)) if holding.group_by else {}
-    every = _grouped(shares, lambda share: (share.twin_id, share.member))
+    shares_by_group = _grouped(shares, lambda share: (share.twin_id, share.member))
     first = sorted(twins, key=lambda group_key: order(group_key, twins[group_key]))[:limit]
     leading = sorted(members, key=lambda group_key: order(group_key, members[group_key]))
     return Ranking(
-        twins=tuple(_twin(view, every[group_key], entries) for group_key in first),
+        twins=tuple(_twin(view, shares_by_group[group_key], entries) for group_key in first),
         total=len(twins),
         height=view.height,
         unit=unit,
@@ -234,9 +234,11 @@ def _without_figures(
 
 def _total(parts: Iterable[Bucket]) -> Bucket:
     """Adds up figures. A counter's closing reading adds only its increase."""
-    every = [*parts]
-    whole = reduce(buckets.joined, [bucket for bucket in every if bucket.count] or every[:1])
-    increases = [bucket.increase for bucket in every if bucket.increase is not None]
+    all_parts = [*parts]
+    whole = reduce(
+        buckets.joined, [bucket for bucket in all_parts if bucket.count] or all_parts[:1]
+    )
+    increases = [bucket.increase for bucket in all_parts if bucket.increase is not None]
     return replace(whole, increase=sum(increases) if increases else None)
 
 

@@ -76,17 +76,17 @@ NOTHING_AWAITED: Final = AwaitedTransactions()
 
 def warnings(view: View, twin_ids: Sequence[str], *, is_wanted: bool) -> Iterator[str]:
     """Yields which private series a stream of `twin_ids`, or of all twins, leaves out."""
-    series = [bound for twin_id in twin_ids for bound in bindings.of_twin(view, twin_id)]
+    all_series = [series for twin_id in twin_ids for series in bindings.of_twin(view, twin_id)]
     if is_wanted:
-        _require_lake(view, series)
-    if not is_wanted and (series if twin_ids else view.has_private_series):
+        _require_lake(view, all_series)
+    if not is_wanted and (all_series if twin_ids else view.has_private_series):
         yield "Private samples are left out. Their readers get them with twin= and private=true."
-    elif closed := {f"{bound.key} of {bound.twin_id}" for bound in series if bound.hidden}:
+    elif closed := {f"{series.key} of {series.twin_id}" for series in all_series if series.hidden}:
         yield f"Private samples that are for other readers are left out: {abridge(closed)}."
 
 
-def _require_lake(view: View, series: Sequence[ReadableSeries]) -> None:
-    if any(bindings.needs_extra(view, bound.bindings) for bound in series):
+def _require_lake(view: View, all_series: Sequence[ReadableSeries]) -> None:
+    if any(bindings.needs_extra(view, series.bindings) for series in all_series):
         raise gaps.extra_needed()
 
 
@@ -104,9 +104,9 @@ def after(
     Raises:
         LedgerError: ANSWER_TOO_LARGE or MISSING_EXTRA.
     """
-    every = [bound for twin_id in {*twin_ids} for bound in bindings.of_twin(view, twin_id)]
-    _require_lake(view, every)
-    if not (series := [bound for bound in every if bound.readable]):
+    all_series = [series for twin_id in {*twin_ids} for series in bindings.of_twin(view, twin_id)]
+    _require_lake(view, all_series)
+    if not (readable := [series for series in all_series if series.readable]):
         return [], end, NOTHING_AWAITED
     if view.lake.height < start.height:
         return [], start, awaited._replace(given_up=None)
@@ -114,7 +114,7 @@ def after(
     due = sorted(
         cursor for cursor in awaited.sent if cursor.height in heights or cursor in awaited.due
     )
-    batch = _Batch(view, series, awaited)
+    batch = _Batch(view, readable, awaited)
     if due:
         batch.add_late(due[0], end := start)
     else:
@@ -140,10 +140,10 @@ class _Batch:
     """Collects updates, without the parts that a stream has sent."""
 
     def __init__(
-        self, view: View, series: list[ReadableSeries], awaited: AwaitedTransactions
+        self, view: View, all_series: list[ReadableSeries], awaited: AwaitedTransactions
     ) -> None:
         self._view = view
-        self._series = {bound.number: bound for bound in series}
+        self._series = {series.number: series for series in all_series}
         self._earlier = awaited.sent
         self._missing = set(awaited.sent)
         self._sent = defaultdict[Cursor, set[Hashable]](set)
@@ -152,10 +152,12 @@ class _Batch:
     def add(self, start: Cursor, end: Cursor) -> bool:
         """Adds all after one cursor up to another, unless that is too much; returns if it did."""
         view = self._view.at(end.height)
-        series = [*self._series.values()]
+        all_series = [*self._series.values()]
         previous = _last_whole(start)
-        rows = log.recorded_after(view, series, previous, ROWS_MAX + 1)
-        changed = changes.newest(view, series, ALWAYS, None, ROWS_MAX + 1, after_height=previous)
+        rows = log.recorded_after(view, all_series, previous, ROWS_MAX + 1)
+        changed = changes.newest(
+            view, all_series, ALWAYS, None, ROWS_MAX + 1, after_height=previous
+        )
         if max(len(rows), len(changed)) > ROWS_MAX:
             return False
         for row in rows:
@@ -168,9 +170,11 @@ class _Batch:
         for position, change in reversed(changed):
             if start < _cursor_of(change.origin) <= end:
                 self._add_correction(position, change)
-        for bound, origin, gap in gaps.omitted(view, series, range(previous + 1, end.height + 1)):
+        for series, origin, gap in gaps.omitted(
+            view, all_series, range(previous + 1, end.height + 1)
+        ):
             if start < _cursor_of(origin) <= end:
-                self._update(bound, origin).gaps.append(gap)
+                self._update(series, origin).gaps.append(gap)
                 if gap.kind is GapKind.MISSING:
                     self._missing.add(_cursor_of(origin))
         return True
@@ -232,8 +236,8 @@ class _Batch:
         self._sent[at := _cursor_of(origin)].add(part)
         return part not in self._earlier.get(at, ())
 
-    def _update(self, bound: ReadableSeries, origin: Origin) -> PrivateUpdate:
-        if (key := (_cursor_of(origin), bound.number)) not in self._updates:
-            name = bound.key.removeprefix(SERIES_PREFIX)
-            self._updates[key] = PrivateUpdate(bound.twin_id, name, origin)
+    def _update(self, series: ReadableSeries, origin: Origin) -> PrivateUpdate:
+        if (key := (_cursor_of(origin), series.number)) not in self._updates:
+            name = series.key.removeprefix(SERIES_PREFIX)
+            self._updates[key] = PrivateUpdate(series.twin_id, name, origin)
         return self._updates[key]

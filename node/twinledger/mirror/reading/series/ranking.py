@@ -194,7 +194,8 @@ def _answer(
         for gap, twin_ids in lacking.items():
             gaps.check_figures(view, [gap], twin_ids & with_figures)
     warnings = order.warnings + gaps.fleet_warnings(lacking)
-    warnings += gaps.extra_warnings(view) if private.series and not lacking else ()
+    if private.series and not lacking:
+        warnings += gaps.extra_warnings(view)
     ranked = tuple(ranked_twin(view, period, entry) for entry in order.entries)
     named = {twin.unit for twin in ranked} - {""} or {unit}
     common = "" if len(named) > 1 else min(named)

@@ -121,8 +121,10 @@ class Absentees(NamedTuple):
             if cause := _CAUSES.get(group.reason, "").format(path=self.path, kind=kind):
                 names = first_few(group.twins, _NAMED_MAX)
                 more = group.count - len(group.twins)
-                names += f" and {more:,} more" if more else ""
-                names += "" if group.complete else ", and perhaps others"
+                if more:
+                    names += f" and {more:,} more"
+                if not group.complete:
+                    names += ", and perhaps others"
                 yield f"Not ranked, since {cause}: {names}."
         if not self.view.visibility.sees_all:
             yield _RESTRICTED
@@ -168,11 +170,12 @@ class Absentees(NamedTuple):
             uncounted = ~self._has(counted, twin_id)
             private = [*self.private.series]
             public = [twin_id.not_in(listed_ids(self.view, private))] if private else []
-            for series in () if is_series(key) else filter(is_series, self.holders):
-                yield (
-                    UnrankedReason.SHADOWED,
-                    self._first(ids, uncounted, self._had(series, twin_id, ids)),
-                )
+            if not is_series(key):
+                for series in filter(is_series, self.holders):
+                    yield (
+                        UnrankedReason.SHADOWED,
+                        self._first(ids, uncounted, self._had(series, twin_id, ids)),
+                    )
             yield UnrankedReason.NO_NUMBERS, self._first(ids, has_values, uncounted)
             yield UnrankedReason.NO_VALUES, self._first(ids, ~has_values, *public)
 

@@ -63,9 +63,9 @@ class ReadableSeries(NamedTuple):
         ]
 
 
-def slots_of(series: Iterable[ReadableSeries]) -> list[int]:
-    """Returns the readable slots of all `series`."""
-    return [bound.slot(position) for bound in series for position in bound.readable]
+def slots_of(all_series: Iterable[ReadableSeries]) -> list[int]:
+    """Returns the readable slots of `all_series`."""
+    return [series.slot(position) for series in all_series for position in series.readable]
 
 
 def may_be_private(view: View, key: str) -> bool:
@@ -92,7 +92,7 @@ def find(view: View, twin_id: str, key: str) -> ReadableSeries | None:
 
 def of_twin(view: View, twin_id: str) -> list[ReadableSeries]:
     """Returns what `find` does for each series of a twin, by name."""
-    return [bound for key in keys_of_twin(view, twin_id) if (bound := find(view, twin_id, key))]
+    return [series for key in keys_of_twin(view, twin_id) if (series := find(view, twin_id, key))]
 
 
 def keys_of_twin(view: View, twin_id: str) -> list[str]:

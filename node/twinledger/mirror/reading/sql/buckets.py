@@ -282,7 +282,7 @@ def with_increases(
 
     Each step counts in the bucket in which it ends, and a reading on a border closes the bucket
     before it. If that has no numbers, it is added with the count 0. `counters` explains the falls.
-    Of several numbers for one time the last counts, or a correction would pass for a reset.
+    Of several numbers for one time the last counts, so that no correction passes for a reset.
 
     Args:
         numbers: The counter.

@@ -94,9 +94,11 @@ def read(
     ) -> Sequence[Item]:
         for key, field in sources[path]:
             stored = cells.get(("number", key)), cells["json", key]
-            every = () if stored == (None, None) else items_of(key, values.sample_of(*stored))
+            stored_items = (
+                () if stored == (None, None) else items_of(key, values.sample_of(*stored))
+            )
             if chosen := [
-                item for item in superseding[key].get(name, every) if item.field == field
+                item for item in superseding[key].get(name, stored_items) if item.field == field
             ]:
                 private.update([path] if name in superseding[key] else [])
                 return chosen

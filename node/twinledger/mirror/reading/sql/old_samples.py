@@ -248,7 +248,7 @@ def _narrowed(need: Need, window: _Window, stretches: Sequence[Stretch]) -> _Win
     """Returns the part of a window in which the stretches alone have enough times."""
     apart = list[Stretch]()
     for stretch in filter(need.includes, stretches):
-        if not apart or stretch.first_us > apart[-1].last_us:  # or they may share times
+        if not apart or stretch.first_us > apart[-1].last_us:  # otherwise they may share times
             apart.append(stretch)
     count = 0
     for stretch in apart if need.take is Take.FIRST else reversed(apart):

@@ -20,7 +20,7 @@ from twinledger.mirror.reading.view import View
 
 _SERIAL_NUMBER: Final = re.compile(r"[1-9][0-9]{4,18}")
 _DATED: Final = re.compile(r"[0-9]{4}-[0-9]{2}")
-"""Only a word that begins like this is sought in times, or each number would be in most twins."""
+"""Only a word that begins like this is sought in times, since most times contain any number."""
 
 
 def has_word(moment: Moment, twin_id: Sql, word: str) -> Sql:

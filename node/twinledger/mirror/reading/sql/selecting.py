@@ -197,8 +197,10 @@ class Selection:
             size = self.view.scalar(select(func.count()).select_from(first))
             if size < few:
                 best, few = superset, size
-        for word in () if self.moment.from_history else self.where.words:
-            best = search_words.candidates(self.view, word, FEW) if best is None else best
+        if not self.moment.from_history:
+            for word in self.where.words:
+                if best is None:
+                    best = search_words.candidates(self.view, word, FEW)
         return best
 
     @cached_property
@@ -209,7 +211,9 @@ class Selection:
             queries.append(listed_ids(self.view, self.where.twin_ids))
         if self.where.custodian is not None and not self.moment.from_history:
             queries.append(ever_with(self.where.custodian))
-        for predicate in () if self.moment.from_history else self.predicates:
+        if self.moment.from_history:
+            return queries
+        for predicate in self.predicates:
             if predicate.comparisons or not predicate.negated:
                 ranges = [*typed_lookups.indexed_ids(self.view, predicate)]
                 if not ranges:

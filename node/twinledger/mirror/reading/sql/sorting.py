@@ -284,7 +284,8 @@ class _Search:
             twin = alias(schema.twins, "by_value")
             key = typed_lookups.sort_key(view, twin.c.twin_id, sources).label("sort_key")
             query = select(key, twin.c.twin_id).where(selection.of_twins(twin, narrowest))
-            keys = query.cte().prefix_with("MATERIALIZED").c  # or each bound looks the key up
+            # Materialized, so that the key is not looked up again for each bound.
+            keys = query.cte().prefix_with("MATERIALIZED").c
             yield select(keys.sort_key, keys.twin_id)
             return
         table = alias(schema.typed_values, "by_value")

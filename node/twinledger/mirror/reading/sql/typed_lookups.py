@@ -92,11 +92,11 @@ def in_use(view: View, path: str) -> dict[Source, list[Kind]]:
         }
         return sorted({*public.get(source, ()), *map(Kind, private)})
 
-    every = {
+    used_by_source = {
         source: view.once((in_use, source, view.height), partial(kinds, source))
         for source in sources_of(path)
     }
-    return {source: used for source, used in every.items() if used}
+    return {source: used for source, used in used_by_source.items() if used}
 
 
 def is_public(view: View, twin_id: Sql, source: Source) -> Sql:

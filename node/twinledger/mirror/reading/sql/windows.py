@@ -78,7 +78,7 @@ def _listed(view: View, parts: Sequence[_Piece]) -> Subquery:
         cells = [cast(value, JSON)[n].astext.cast(kind) for n, kind in enumerate(_COLUMNS.values())]
         cells[1] = cells[1].collate("C")
     columns = (cell.label(name) for cell, name in zip(cells, _COLUMNS, strict=True))
-    return select(*columns).offset(0).subquery()  # or each cell would be parsed at each use
+    return select(*columns).offset(0).subquery()  # otherwise each cell would be parsed at each use
 
 
 def _private(

@@ -110,7 +110,8 @@ async def _attach_first(
         detail = f"{photo.name} is no photo; choose a JPEG, PNG, WebP, AVIF or GIF"
         raise LedgerError(Code.BAD_REQUEST, detail)
     signer, actor = signing_of(visit.request)
-    await signer.draft(actor, custody.hand_over(actor.identity, request))  # or it leaves a file
+    # Draft the hand-over first, so that a refused one leaves no file behind.
+    await signer.draft(actor, custody.hand_over(actor.identity, request))
     # A name of its own, since a version that others may read must not be replaced.
     path = f"{CUSTODY_FILES}/photo-{secrets.token_hex(4)}.{photo.media_type.partition('/')[2]}"
     name = path.removeprefix(f"{FILE}/")

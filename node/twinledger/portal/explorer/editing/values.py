@@ -121,7 +121,7 @@ async def open_addition(visit: Visit, twin_id: str) -> None:
 def _audiences(view: View, twin: TwinDetail) -> dict[str, Privacy]:
     """Returns the choices of who gets a new reading, by their words. The first is the default."""
     has_private = twin.contents or twin.private_series
-    current = ((bound.key, bound.bindings[-1]) for bound in bindings.of_twin(view, twin.id))
+    current = ((series.key, series.bindings[-1]) for series in bindings.of_twin(view, twin.id))
     known = {
         Privacy(binding.standing_readers, binding.keep_days): words.key(key)
         for key, binding in current

@@ -164,8 +164,8 @@ def key_named(path: str, keys: Sequence[str]) -> str | None:
 
 def bounds_us(period: str, now_us: int, zone: tzinfo) -> tuple[int, int]:
     """Returns the beginning and the excluded end of a named period, by a zone's calendar."""
-    _, every, first, last = _PERIODS[period]
-    steps = Steps.parse(every, zone)
+    _, bucket_size, first, last = _PERIODS[period]
+    steps = Steps.parse(bucket_size, zone)
     earlier = [steps.around(now_us)]
     for _ in range(first):
         start_us, _ = earlier[-1]

@@ -6,7 +6,7 @@ from typing import Final
 from twinledger.core.ledger.limits import DAY_US
 from twinledger.mirror.alarms import coverage, exposure
 from twinledger.mirror.alarms import sentences as alarm_sentences
-from twinledger.mirror.alarms.answers import Spell
+from twinledger.mirror.alarms.answers import EpisodeOrGap
 from twinledger.mirror.alarms.exposure_sums import Exposure
 from twinledger.mirror.reading.answers import Page
 from twinledger.portal.explorer import elements, frame, holding_field, viewer_zone, words
@@ -38,7 +38,7 @@ async def show(visit: Visit) -> None:
         above="Rules",
     )
 
-    async def load() -> tuple[Exposure, Page[Spell] | None]:
+    async def load() -> tuple[Exposure, Page[EpisodeOrGap] | None]:
         sums = partial(exposure.time_out_of_range, twin_id=twin_id, holding=holding)
         if twin_id is None:
             return await visit.ask(sums, rule, limit=_PAGE, after=after, **period), None
@@ -67,7 +67,7 @@ def _keep(visit: Visit, *names: str) -> None:
         Tag("input", type="hidden", name=name, value=visit.parameter(name))
 
 
-def _draw(visit: Visit, total: Exposure, spells: Page[Spell] | None) -> None:
+def _draw(visit: Visit, total: Exposure, spells: Page[EpisodeOrGap] | None) -> None:
     elements.line(total.summary, "name")
     elements.warnings(total.warnings)
     if total.members:
@@ -105,7 +105,7 @@ def _twins(visit: Visit, total: Exposure) -> None:
                 cell().write(text)
 
 
-def _spells(spells: Page[Spell]) -> None:
+def _spells(spells: Page[EpisodeOrGap]) -> None:
     headings = ("Start", "End", "Minutes", "Peak", "Remarks")
     with (
         elements.card("Episodes", f"the newest first, times in {viewer_zone.name()}"),

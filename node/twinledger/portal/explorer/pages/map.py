@@ -88,10 +88,10 @@ class _Attention(NamedTuple):
 
 def _attention(view: View, where: Filter, plan: Map) -> _Attention:
     """Returns the troubled twins, and the map's others that are silent, hidden or not checked."""
-    every = troubled(view, where)
+    troubled_twins = troubled(view, where)
     outlook = silent_twins.outlook(view, where, _EXAMINED_MAX + 1)
-    others = {*plan.twin_ids}.difference(every.twin_ids)
-    has_suspects = outlook.silent or every.doubts or not outlook.sees_all
+    others = {*plan.twin_ids}.difference(troubled_twins.twin_ids)
+    has_suspects = outlook.silent or troubled_twins.doubts or not outlook.sees_all
     ids = sorted(
         others if has_suspects else (), key=lambda twin_id: (twin_id not in outlook.silent, twin_id)
     )
@@ -104,9 +104,9 @@ def _attention(view: View, where: Filter, plan: Map) -> _Attention:
         if description.condition.calm in (Calm.HIDDEN, Calm.NOT_CHECKED)
         or (description.condition.silence and silences.watching(view, view.twin(twin_id)))
     ]
-    first = [*conditions.of_twins(view, every.twin_ids[:_LISTED]).values()]
+    first = [*conditions.of_twins(view, troubled_twins.twin_ids[:_LISTED]).values()]
     is_whole = not ids[_EXAMINED_MAX:] and (outlook.is_whole or not outlook.has_rules)
-    return _Attention(every, first, unknown, is_whole)
+    return _Attention(troubled_twins, first, unknown, is_whole)
 
 
 class _MapPage:

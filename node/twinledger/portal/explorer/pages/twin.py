@@ -61,10 +61,12 @@ def _read_twin(view: View, twin_id: str) -> tuple[TwinDetail, Span | None, Vocab
 def _former_values(view: View, twin: TwinDetail) -> list[Value]:
     """Returns the last readable samples of private series that have other readers by now."""
     present = twin.values
-    series = [bound for bound in bindings.of_twin(view, twin.id) if bound.key not in present]
-    rows = latest.rows(Moment.of(view), series)
+    all_series = [series for series in bindings.of_twin(view, twin.id) if series.key not in present]
+    rows = latest.rows(Moment.of(view), all_series)
     values = [
-        latest.value_of(view, bound, rows[bound.number]) for bound in series if bound.number in rows
+        latest.value_of(view, series, rows[series.number])
+        for series in all_series
+        if series.number in rows
     ]
     return [value for value in values if words.has_chart(value.value)]
 
@@ -220,7 +222,7 @@ class _TwinPage:
                 self._notes = Region(
                     "its notes", self._load_notes, partial(twin_contents.notes, visit)
                 )
-                # Apart from the values, or each reading would load the pictures again.
+                # Apart from the values, so that a reading does not load the pictures again.
                 draw_files = partial(twin_contents.files, visit)
                 self._files = Region("its files", self._load_files, draw_files)
             if _is_document(newest) and not charted:

@@ -62,11 +62,13 @@ def values(
     wanted = visit.parameter("values")
     file_count = sum(is_file(content.path) for content in twin.contents)
     private = {series.key: series for series in twin.private_series}
-    every: dict[str, Value | ContentDetail | PrivateSummary] = {**private, **twin.values}
-    every |= {detail.record.path: detail for detail in opened}
-    keys = sorted(every, key=lambda key: (not is_series(key), key))
+    all_values: dict[str, Value | ContentDetail | PrivateSummary] = {**private, **twin.values}
+    all_values |= {detail.record.path: detail for detail in opened}
+    keys = sorted(all_values, key=lambda key: (not is_series(key), key))
     matching = [
-        every[key] for key in keys if wanted.casefold() in f"{key} {model.name(key)}".casefold()
+        all_values[key]
+        for key in keys
+        if wanted.casefold() in f"{key} {model.name(key)}".casefold()
     ]
     desired = {value.path: value for value in twin.properties if value.key.startswith("desired/")}
     total = len({*twin.values, *private}) + len(twin.contents)

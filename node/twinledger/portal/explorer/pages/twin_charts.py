@@ -7,7 +7,7 @@ from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.limits import DAY_US, HOUR_US, SECOND_US
 from twinledger.core.proofs.wording.phrases import plural
 from twinledger.mirror.alarms import backdrops
-from twinledger.mirror.alarms.answers import Spell
+from twinledger.mirror.alarms.answers import EpisodeOrGap
 from twinledger.mirror.alarms.backdrops import Backdrop
 from twinledger.mirror.reading.answers import PrivateSummary, TwinDetail, Value, is_series
 from twinledger.mirror.reading.series import plots
@@ -48,7 +48,7 @@ def opening_length(needed_us: int | None) -> str:
     return "24 h" if needed_us < DAY_US else "30 d"
 
 
-def around(spell: Spell, newest_us: int) -> Period | None:
+def around(spell: EpisodeOrGap, newest_us: int) -> Period | None:
     """Returns a period that shows an old episode; None if a chart up to the newest value does."""
     length_us = (spell.end_us or newest_us) - spell.start_us
     if newest_us - spell.start_us < max(DAY_US, _NARROW * length_us):

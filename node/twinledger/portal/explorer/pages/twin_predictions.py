@@ -79,7 +79,7 @@ def _comparison(view: View, card: Scorecard) -> Comparison:
     plot = plots.plot(view, target.twin_id, key, from_us=from_us, to_us=to_us + 1, unit=card.unit)
     if plot.chart.buckets and not plot.points:
         from_us = min(from_us, plot.chart.buckets[0].from_us)
-    # Without the height, or each block would draw the card again.
+    # Leave out the height, so that a new block does not draw the card again.
     plot = replace(plot, chart=replace(plot.chart, height=0))
     return Comparison(card, plot, (from_us, to_us), model)
 

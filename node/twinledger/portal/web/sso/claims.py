@@ -1,4 +1,4 @@
-"""Takes a person from the claims of the ID token and of the provider's userinfo.
+"""Identifies a person from the claims of the ID token and of the provider's userinfo.
 
 Providers differ in where they put a claim:
 
@@ -43,7 +43,7 @@ def needs_userinfo(configuration: Configuration, token: Claims) -> bool:
 def person_of(
     configuration: Configuration, sources: Sequence[Claims], *, lacks_scope: bool = False
 ) -> Person:
-    """Takes each claim from the first source that has it, and logs the groups.
+    """Reads each claim from the first source that has it, and logs the groups.
 
     Args:
         configuration: The operator's file.

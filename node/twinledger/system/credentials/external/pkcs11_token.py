@@ -46,7 +46,7 @@ class _Login:
         self._refusal = ""
 
     def replace_refused_pin(self, ask_pin: Callable[[], str]) -> None:
-        """Takes another PIN if the last one was refused, as a program may ask its user again."""
+        """Accepts another PIN if the last one was refused, as a program may ask its user again."""
         if self._refusal and (pin := ask_pin()) != self._pin:
             self._pin, self._refusal = pin, ""
 

@@ -34,7 +34,7 @@ _FINGERPRINT: Final = "SHA256:"
 
 
 class _Reader:
-    """Takes the fields of RFC 4251 from a message; raises ValueError if it is too short."""
+    """Reads the fields of RFC 4251 from a message; raises ValueError if it is too short."""
 
     def __init__(self, message: bytes) -> None:
         self._message = message

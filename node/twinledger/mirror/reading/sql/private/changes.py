@@ -40,13 +40,15 @@ def corrected(view: View, period: Period) -> list[ReadableSeries]:
     query = f"SELECT DISTINCT target_slot FROM {table} WHERE target_slot IS NOT NULL"
     slots = {slot for (slot,) in view.lake.rows(query)}
     return [
-        bound for bound in bindings.of_slots(view, slots) if slots.intersection(slots_of([bound]))
+        series
+        for series in bindings.of_slots(view, slots)
+        if slots.intersection(slots_of([series]))
     ]
 
 
 def newest(
     view: View,
-    series: Collection[ReadableSeries],
+    all_series: Collection[ReadableSeries],
     period: Period,
     after: Sequence[Any] | None,
     limit: int,
@@ -54,9 +56,9 @@ def newest(
     after_height: int = 0,
 ) -> list[tuple[tuple[Any, ...], Correction]]:
     """Returns the newest corrections beyond a position of `corrections.page`, each with its own."""
-    if not (slots := slots_of(series)):
+    if not (slots := slots_of(all_series)):
         return []
-    by_number = {bound.number: bound for bound in series}
+    by_number = {series.number: series for series in all_series}
     result = []
     ends = in_calendar(period)
     table = view.lake.corrections(slots, *ends, after_height=after_height, height=view.height)

@@ -136,15 +136,17 @@ def changed_later(view: View, period: Period) -> set[int]:
 def by_series[Result](
     view: View,
     question: Hashable,
-    series: Collection[ReadableSeries],
+    all_series: Collection[ReadableSeries],
     ask: Callable[[list[int]], Mapping[int, Result]],
 ) -> dict[int, Result]:
     """Returns the results of ``ask(slots)`` by series number, asking once for each series."""
     known: dict[int, Any] = view.once((by_series, question, view.height), dict)
-    if new := [bound for bound in series if bound.readable and bound.number not in known]:
+    if new := [series for series in all_series if series.readable and series.number not in known]:
         results = ask(slots_of(new))
-        known.update((bound.number, results.get(bound.number)) for bound in new)
-    return {bound.number: known[bound.number] for bound in series if known.get(bound.number)}
+        known.update((series.number, results.get(series.number)) for series in new)
+    return {
+        series.number: known[series.number] for series in all_series if known.get(series.number)
+    }
 
 
 def sums(
@@ -207,18 +209,20 @@ def changes(view: View, series: Collection[ReadableSeries]) -> dict[int, list[Ch
 
 
 def reporters(
-    view: View, series: Collection[ReadableSeries], period: Period
+    view: View, all_series: Collection[ReadableSeries], period: Period
 ) -> dict[int, Reporters]:
     """Returns the authors of the latest samples of each series in a period."""
 
     def ask(slots: list[int]) -> dict[int, Reporters]:
-        most = min(_REPORTS_EXAMINED, _ALL_REPORTS_EXAMINED // len(series))
+        most = min(_REPORTS_EXAMINED, _ALL_REPORTS_EXAMINED // len(all_series))
         origin = view.lake.origin
-        collections = {bound.bindings[at].collection for bound in series for at in bound.readable}
-        if len(series) > 1 and (
+        collections = {
+            series.bindings[at].collection for series in all_series for at in series.readable
+        }
+        if len(all_series) > 1 and (
             authors := view.lake.sole_authors(collections, *in_calendar(period))
         ):
-            figures = sums(view, series, period).items()
+            figures = sums(view, all_series, period).items()
             return {
                 number: Reporters(authors, own_sums.samples <= most) for number, own_sums in figures
             }
@@ -232,7 +236,7 @@ def reporters(
             for number, segments, is_all in view.lake.rows(query)
         }
 
-    return by_series(view, (reporters, period), series, ask)
+    return by_series(view, (reporters, period), all_series, ask)
 
 
 def readings(
@@ -245,8 +249,8 @@ def readings(
         # Twice as many, since a time can have several samples.
         before = outermost(view, slots, Period(0, from_us), 2 * beyond, counted)
         after = outermost(view, slots, Period.of(to_us, None), 2 * beyond, counted, last=False)
-        every = f"{before} UNION ALL {table(view, slots, period)} UNION ALL {after}"
-        samples = f"(SELECT {SERIES} AS series, * FROM ({every}) WHERE {counted})"
+        all_samples = f"{before} UNION ALL {table(view, slots, period)} UNION ALL {after}"
+        samples = f"(SELECT {SERIES} AS series, * FROM ({all_samples}) WHERE {counted})"
         query = f"""
             WITH reach AS (
                 SELECT series,

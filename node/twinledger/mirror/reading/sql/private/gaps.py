@@ -42,19 +42,21 @@ def of_series(view: View, series: ReadableSeries, period: Period) -> tuple[Gap, 
     return merged(of_fleet(view, [series], period))
 
 
-def of_fleet(view: View, series: Collection[ReadableSeries], period: Period) -> dict[Gap, set[str]]:
-    """Returns each gap of `series` with the twins that have it."""
+def of_fleet(
+    view: View, all_series: Collection[ReadableSeries], period: Period
+) -> dict[Gap, set[str]]:
+    """Returns each gap of `all_series` with the twins that have it."""
     period = in_calendar(period)
     result = defaultdict[Gap, set[str]](set)
     terms = cache(partial(_by_terms, view, period))
     held = defaultdict[str, dict[int, str]](dict)
-    for bound in series:
-        for position, binding in enumerate(bound.bindings):
-            collection, gap = terms(binding, position in bound.readable)
+    for series in all_series:
+        for position, binding in enumerate(series.bindings):
+            collection, gap = terms(binding, position in series.readable)
             if gap:
-                result[gap].add(bound.twin_id)
+                result[gap].add(series.twin_id)
             if collection:
-                held[collection][bound.slot(position)] = bound.twin_id
+                held[collection][series.slot(position)] = series.twin_id
     for collection, twins in held.items():
         for gap, slots in _in_lake(view, collection, sorted(twins), period):
             if part := _within(gap, period):
@@ -109,16 +111,16 @@ def _in_lake(
 
 
 def omitted(
-    view: View, series: Collection[ReadableSeries], heights: range
+    view: View, all_series: Collection[ReadableSeries], heights: range
 ) -> Iterator[tuple[ReadableSeries, Origin, Gap]]:
     """Yields what the blocks in `heights` lack of a few series, each part with its transaction."""
-    for bound in series:
-        for position in bound.readable:
-            slot = bound.slot(position)
-            collection = bound.bindings[position].collection
+    for series in all_series:
+        for position in series.readable:
+            slot = series.slot(position)
+            collection = series.bindings[position].collection
             for day, omission in view.lake.omissions(collection, [slot], heights=heights):
                 origin = view.lake.origin(slot, day * DAY_US, omission.segment)
-                yield bound, origin, omission_gap(omission, day, ALL_HOURS)
+                yield series, origin, omission_gap(omission, day, ALL_HOURS)
 
 
 def doubted_days(view: View, series: ReadableSeries) -> list[Gap]:

@@ -82,15 +82,16 @@ def public_is_last(
     return not gaps.of_series(moment.view, series, Period(public_us, until(moment).to_us))
 
 
-def doubts(moment: Moment, series: Collection[ReadableSeries]) -> dict[Gap, set[str]]:
+def doubts(moment: Moment, all_series: Collection[ReadableSeries]) -> dict[Gap, set[str]]:
     """Returns the gaps that put a last sample in doubt, with their twins."""
-    last = rows(moment, series)
+    last = rows(moment, all_series)
     result = {}
     times = {
-        bound.twin_id: last[bound.number].time_us if bound.number in last else 0 for bound in series
+        series.twin_id: last[series.number].time_us if series.number in last else 0
+        for series in all_series
     }
     period = Period(min(times.values(), default=0), until(moment).to_us)
-    for gap, twin_ids in gaps.of_fleet(moment.view, series, period).items():
+    for gap, twin_ids in gaps.of_fleet(moment.view, all_series, period).items():
         if gap.kind in DOUBTS:
             result[gap] = {twin_id for twin_id in twin_ids if times[twin_id] < gap.to_us}
     return {gap: twin_ids for gap, twin_ids in result.items() if twin_ids}
@@ -113,12 +114,12 @@ def value_of(view: View, series: ReadableSeries, row: PrivateSample) -> Value:
 
 
 def merged(
-    moment: Moment, series: Collection[ReadableSeries], public: Iterable[tuple[str, Value]]
+    moment: Moment, all_series: Collection[ReadableSeries], public: Iterable[tuple[str, Value]]
 ) -> Iterator[tuple[str, Value]]:
     """Yields twins with their last samples, given the last public ones and the private series."""
-    by_number = {bound.number: bound for bound in series}
-    fleet.changes(moment.view, series)
-    for twin_id, latest in chosen(moment, series, public):
+    by_number = {series.number: series for series in all_series}
+    fleet.changes(moment.view, all_series)
+    for twin_id, latest in chosen(moment, all_series, public):
         if isinstance(latest, PrivateSample):
             yield twin_id, value_of(moment.view, by_number[latest.slot >> SERIES_SHIFT], latest)
         else:
@@ -126,18 +127,18 @@ def merged(
 
 
 def chosen(
-    moment: Moment, series: Collection[ReadableSeries], public: Iterable[tuple[str, Value]]
+    moment: Moment, all_series: Collection[ReadableSeries], public: Iterable[tuple[str, Value]]
 ) -> Iterator[tuple[str, Value | PrivateSample]]:
     """Like `merged`, but looks up no origin of a private sample."""
-    last = rows(moment, series)
+    last = rows(moment, all_series)
     others = {(twin_id, value.key): value for twin_id, value in public}
-    for bound in series:
-        row = last.get(bound.number)
-        value = others.pop((bound.twin_id, bound.key), None)
-        if row and is_last(moment, bound, row, value.time_us if value else None):
-            yield bound.twin_id, row
-        elif value and public_is_last(moment, bound, row, value.time_us):
-            yield bound.twin_id, value
+    for series in all_series:
+        row = last.get(series.number)
+        value = others.pop((series.twin_id, series.key), None)
+        if row and is_last(moment, series, row, value.time_us if value else None):
+            yield series.twin_id, row
+        elif value and public_is_last(moment, series, row, value.time_us):
+            yield series.twin_id, value
     yield from ((twin_id, value) for (twin_id, _), value in others.items())
 
 
@@ -148,22 +149,22 @@ def items(view: View, key: str) -> dict[str, Sequence[Item]]:
     """
 
     def load() -> dict[str, Sequence[Item]]:
-        if not (series := bindings.of_key(view, key)):
+        if not (all_series := bindings.of_key(view, key)):
             return {}
         moment = Moment.of(view)
         stored = schema.series.c
         query = select(stored.twin_id, stored.latest_us)
         query = query.filter_by(name=key.removeprefix(SERIES_PREFIX))
         public = dict(view.rows(query.where(bindings.is_private(view, stored.twin_id, key))))
-        last = rows(moment, series)
+        last = rows(moment, all_series)
         result = dict[str, Sequence[Item]]()
-        for bound in series:
-            row = last.get(bound.number)
-            public_us = public.get(bound.twin_id)
-            if row and is_last(moment, bound, row, public_us):
-                result[bound.twin_id] = items_of(key, values.sample_of(row.number, row.json))
-            elif public_us is None or not public_is_last(moment, bound, row, public_us):
-                result[bound.twin_id] = ()
+        for series in all_series:
+            row = last.get(series.number)
+            public_us = public.get(series.twin_id)
+            if row and is_last(moment, series, row, public_us):
+                result[series.twin_id] = items_of(key, values.sample_of(row.number, row.json))
+            elif public_us is None or not public_is_last(moment, series, row, public_us):
+                result[series.twin_id] = ()
         return result
 
     return view.once((items, key, view.height), load) if bindings.may_be_private(view, key) else {}

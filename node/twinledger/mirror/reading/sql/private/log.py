@@ -167,13 +167,15 @@ class Log:
     def readings(self, period: Period) -> Readings:
         """Returns a counter's numbers in and around a period, as they were recorded."""
         boolean = self.counted is SampleFilter.BOOLEANS
-        every = fleet.readings(self.view, [self.series], period, boolean=boolean)
-        return every.get(self.series.number, Readings())
+        by_series = fleet.readings(self.view, [self.series], period, boolean=boolean)
+        return by_series.get(self.series.number, Readings())
 
     def changes(self, period: Period) -> list[Change]:
         """Returns the corrections of a period's samples."""
-        every = fleet.changes(self.view, [self.series]).get(self.series.number, [])
-        return every[slice(*(bisect_left(every, end, key=itemgetter(0)) for end in period))]
+        all_changes = fleet.changes(self.view, [self.series]).get(self.series.number, [])
+        return all_changes[
+            slice(*(bisect_left(all_changes, end, key=itemgetter(0)) for end in period))
+        ]
 
     def origin(self, row: PrivateSample | Change) -> Origin:
         """Returns the transaction that recorded a sample or made a correction."""

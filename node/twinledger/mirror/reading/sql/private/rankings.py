@@ -28,10 +28,10 @@ class Entrants(NamedTuple):
     @classmethod
     def of(cls, view: View, holders: Mapping[str, Select[Any]]) -> Self:
         """Returns those among the twins that hold each key."""
-        every = (
-            bound for key, ids in holders.items() for bound in bindings.of_twins(view, key, ids)
+        all_series = (
+            series for key, ids in holders.items() for series in bindings.of_twins(view, key, ids)
         )
-        return cls(view, {bound.twin_id: bound for bound in every})
+        return cls(view, {series.twin_id: series for series in all_series})
 
     def among(self, twin_ids: Iterable[str]) -> Self:
         """Returns only the private series of `twin_ids`."""
@@ -84,13 +84,13 @@ class Entrants(NamedTuple):
         result[UnrankedReason.NO_NUMBERS] = [
             name for name, own_sums in sums.items() if not own_sums.numbers
         ]
-        for bound in empty:
+        for empty_series in empty:
             reason = UnrankedReason.NO_VALUES
-            if bound.number in changes and Log(view, bound).changes(period):
+            if empty_series.number in changes and Log(view, empty_series).changes(period):
                 reason = UnrankedReason.WITHDRAWN
-            if gaps.is_closed(view, bound, period) or any(
-                gaps.overlaps(binding, period) for binding in bound.hidden
+            if gaps.is_closed(view, empty_series, period) or any(
+                gaps.overlaps(binding, period) for binding in empty_series.hidden
             ):
                 reason = UnrankedReason.PRIVATE
-            result[reason].append(bound.twin_id)
+            result[reason].append(empty_series.twin_id)
         return result

@@ -32,18 +32,18 @@ def _of_twin(view: View, twin_id: str) -> OfTwin:
 def _draw(visit: Visit, twin_id: str, rules: OfTwin) -> None:
     if rules:
         with elements.card("Rules", "that bind it now"):
-            for bound, firing in rules:
+            for binding, firing in rules:
                 with elements.line(classes="entry"), elements.line(classes="grows"):
-                    _rule(visit, twin_id, bound, firing)
+                    _rule(visit, twin_id, binding, firing)
 
 
-def _rule(visit: Visit, twin_id: str, bound: BindingRule, firing: ExplainedFiring | None) -> None:
-    version = bound.rule
+def _rule(visit: Visit, twin_id: str, binding: BindingRule, firing: ExplainedFiring | None) -> None:
+    version = binding.rule
     rule_terms.link(version.id, "name", twin=twin_id)
     with elements.note():
         firings.latest(visit, version, firing)
     terms = {
-        "came with this twin": bound.followed,
+        "came with this twin": binding.followed,
         "follows it to a new owner": version.follows,
         f"ends only with {listing(version.parties or [''])}": version.parties,
         f"protects its {listing(version.protects or [''])}": version.protects,
@@ -51,14 +51,14 @@ def _rule(visit: Visit, twin_id: str, bound: BindingRule, firing: ExplainedFirin
     }
     if stated := [text for text, applies in terms.items() if applies]:
         elements.note("; ".join(stated))
-    if bound.private:
-        series = listing([*map(words.key, bound.private)])
+    if binding.private:
+        series = listing([*map(words.key, binding.private)])
         elements.line(f"Only its alarms see the private readings of {series}.", "note attention")
-    if bound.pending:
-        _pending(visit, bound.pending)
-    if bound.fan_out:
-        _progress(twin_id, version.id, bound.fan_out)
-    if bound.progress_hidden:
+    if binding.pending:
+        _pending(visit, binding.pending)
+    if binding.fan_out:
+        _progress(twin_id, version.id, binding.fan_out)
+    if binding.progress_hidden:
         elements.note("You may not see how far it is.")
 
 
