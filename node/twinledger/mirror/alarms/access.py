@@ -82,7 +82,7 @@ def _overhangs(view: View, source: Source, head: Head) -> list[tuple[int, int, s
         for overhang in source.overhangs
         if overhang.is_after(head.height, head.time_us)
     ]
-    if (series := source.bound) and series.hidden:
+    if (series := source.private) and series.hidden:
         key = unreadable, series.number, view.height
         periods += view.once(key, lambda: [*hidden_overhangs(view, series)])
     return periods
@@ -95,15 +95,15 @@ def sees_private(view: View, row: Alarm, head: Head) -> bool:
     inputs = inputs_for(view, row.twin_id, row.rule, row.rule_version)
     return (
         reads_inputs(view, row.twin_id, inputs)
-        and any(source.bound for source in inputs.sources)
+        and any(source.private for source in inputs.sources)
         and not any(_rests_on_unreadable(view, row, source, head) for source in inputs.sources)
     )
 
 
 def _rests_on_unreadable(view: View, row: Alarm, source: Source, head: Head) -> bool:
-    used = Counter(stretch[:2] for stretch in possibly_used(view, source.bound))
+    used = Counter(stretch[:2] for stretch in possibly_used(view, source.private))
     # Two bindings can have one period, and the mirror may have lost only one of them.
-    left_out = used.keys() - (used - Counter(holes(view, source.bound, head) if used else ()))
+    left_out = used.keys() - (used - Counter(holes(view, source.private, head) if used else ()))
     return any(row.rests_on(*period, left_out) for period in used) or any(
         row.rests_on(*overhang[:2]) for overhang in _overhangs(view, source, head)
     )

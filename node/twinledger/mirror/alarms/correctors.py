@@ -84,7 +84,9 @@ def is_outdated(view: View, row: Alarm, *, is_private: bool) -> bool:
         return False
     inputs = access.inputs_for(view, row.twin_id, row.rule, row.rule_version)
     if not is_private:
-        inputs = replace(inputs, sources=[replace(source, bound=None) for source in inputs.sources])
+        inputs = replace(
+            inputs, sources=[replace(source, private=None) for source in inputs.sources]
+        )
     period = (0, block_time_us(view, height)) if row.kind == Kind.TOTAL else _period(row)
     wanted = [Lookup(series, period[0], period[1] + 1, False) for series in inputs.series]
     last = []
@@ -147,7 +149,7 @@ def _public(view: View, lookup: Lookup) -> Iterator[tuple[Origin, str]]:
 
 
 def _private(view: View, lookup: Lookup) -> Iterator[tuple[Origin, str]]:
-    if not (lookup.source.bound and (slots := slots_of([lookup.source.bound]))):
+    if not (lookup.source.private and (slots := slots_of([lookup.source.private]))):
         return
     table = view.lake.corrections(slots, lookup.from_us, lookup.to_us, height=view.height)
     query = f"""SELECT slot, max(time_us), segment, arg_max(reason, time_us) FROM {table}

@@ -158,7 +158,7 @@ def find(view: View, request: CaseRequest) -> Dispute:
 def _require_samples(scope: Scope, inputs: Inputs) -> None:
     """Raises if the lake still lacks samples from before the question. They may be the alarm's."""
     view = scope.view
-    all_series = (source.bound for source in inputs.sources if source.bound)
+    all_series = (source.private for source in inputs.sources if source.private)
     collections = {
         series.bindings[at].collection for series in all_series for at in series.readable
     }
@@ -196,7 +196,7 @@ def _load(view: View, request: readings.Request) -> tuple[list[Reading], int]:
     if not lost:
         return loaded, end_us
     lacking = (source for source in request.inputs.sources if source.lost)
-    sources = [replace(source, bound=None, lost=(), reopened=()) for source in lacking]
+    sources = [replace(source, private=None, lost=(), reopened=()) for source in lacking]
     request = request._replace(inputs=replace(request.inputs, sources=sources))
     ((public, last_us),) = readings.load(view, [request], READINGS_MAX)
     loaded += (
@@ -306,7 +306,7 @@ def _own_legs(inputs: Inputs, from_us: int, to_us: int) -> Iterator[tuple[int, i
     The last day of each that has ended comes again, since a scan ends after one file's readings.
     """
     for series in (
-        source.bound for source in inputs.sources if source.bound and source.bound.hidden
+        source.private for source in inputs.sources if source.private and source.private.hidden
     ):
         own = sorted(
             (series.bindings[index].from_us, series.bindings[index].to_us)
@@ -342,7 +342,7 @@ def _no_excursion(scope: Scope, inputs: Inputs, alarms: list[_Alarm]) -> LedgerE
     alarm = excerpt(scope.request.alarm)
     detail = f"the readings of {twin_id} have no alarm {alarm}"
     advice = "To prove that a period had none, name its beginning and its end."
-    if any(source.bound for source in inputs.sources):
+    if any(source.private for source in inputs.sources):
         detail += ", as far as you may read the private ones and this mirror has them yet"
     if alarms:
         time_us = max(alarm.time_us for alarm in alarms)

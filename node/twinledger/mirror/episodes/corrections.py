@@ -81,7 +81,7 @@ def _listed(view: View, wanted: list[Lookup], order: str) -> list[Correction]:
             AND time_us >= ? AND time_us < ? AND height <= ? GROUP BY height, hour_us {order}"""
         key = source.twin_id, source.key.removeprefix(SERIES_PREFIX)
         rows = all_rows(view.connection, query, *key, from_us, to_us, view.height)
-        if source.bound and (slots := slots_of([source.bound])):
+        if source.private and (slots := slots_of([source.private])):
             table = view.lake.corrections(slots, from_us, to_us, height=view.height)
             rows += view.lake.rows_of_files(f"""{select} FROM {table} WHERE target_slot IS NOT NULL
                 GROUP BY height, time_us // {HOUR_US} {order}""")

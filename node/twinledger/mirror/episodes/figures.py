@@ -136,7 +136,7 @@ def corrected_unseen(table: AlarmTable, alarm: Alarm, replaced_height: int = 0) 
     view = replace(table.view, height=closed_height)
     inputs = inputs_of(view, condition_of(view, alarm.rule, alarm.rule_version), alarm.twin_id)
     if not table.is_private:
-        inputs.sources = [replace(source, bound=None) for source in inputs.sources]
+        inputs.sources = [replace(source, private=None) for source in inputs.sources]
     wanted = corrections.periods(view, inputs, alarm.from_us, alarm.reach_us)
     unseen = [
         correction.height

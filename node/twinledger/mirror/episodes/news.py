@@ -160,8 +160,8 @@ class News:
         for collection, day in days:
             period = day * DAY_US, (day + 1) * DAY_US
             for source, track in (entry for tracks in readers.values() for entry in tracks.items()):
-                if source.bound and any(
-                    binding.collection == collection for binding in source.bound.bindings
+                if source.private and any(
+                    binding.collection == collection for binding in source.private.bindings
                 ):
                     self._roster.note_late_block(track, first_height)
                     self._roster.outdate(track, *period, source.column)

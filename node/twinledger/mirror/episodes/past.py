@@ -203,7 +203,7 @@ class Past:
             ((own, end_us),) = readings.load(view, [request], count)
             self._readings -= len(own)
             scanner = Scanner(
-                self.condition, (source.column for source in inputs.sources if source.bound)
+                self.condition, (source.column for source in inputs.sources if source.private)
             )
             pieces, end_us = scanner.scan(own, from_us, end_us, self.table.now_us, WORK_MAX)
             if end_us == to_us:

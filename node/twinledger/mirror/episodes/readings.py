@@ -105,7 +105,7 @@ def _countable(source: Source, rows: list[Reading]) -> list[Reading]:
     """
     for from_us, to_us, _ in source.lost:
         rows = [row for row in rows if not from_us <= row[0] < to_us]
-    private_since = source.bound.bindings[0].begun if source.bound else 0
+    private_since = source.private.bindings[0].begun if source.private else 0
     for from_us, to_us in source.reopened:
         rows = [row for row in rows if row[3] > private_since or not from_us <= row[0] < to_us]
     return rows
@@ -149,7 +149,7 @@ def _first_value(view: View, inputs: Inputs, source: Source) -> Iterator[Reading
 def _missing(view: View, lookups: Sequence[Lookup]) -> dict[str, list[Period]]:
     """Returns, by twin, the periods whose private samples have not arrived."""
     result = defaultdict[str, list[Period]](list)
-    if series := {lookup.source.bound for lookup in lookups if lookup.source.bound}:
+    if series := {lookup.source.private for lookup in lookups if lookup.source.private}:
         period = Period(
             min(lookup.from_us for lookup in lookups), max(lookup.to_us for lookup in lookups)
         )
@@ -188,9 +188,9 @@ def nearest(view: View, lookups: Sequence[Lookup], count: int) -> list[list[Read
     groups = defaultdict[tuple[int, int], dict[int, tuple[ReadableSeries, int, int]]](dict)
     for index, lookup in enumerate(lookups):
         source, from_us, to_us = lookup[:3]
-        if source.bound and source.bound.readable and from_us < to_us:
+        if source.private and source.private.readable and from_us < to_us:
             day = (from_us if count > 0 else to_us) // DAY_US
-            groups[day, lookup.last_correction(view)][index] = source.bound, from_us, to_us
+            groups[day, lookup.last_correction(view)][index] = source.private, from_us, to_us
     for (_, corrected_by), wanted in groups.items():
         for index, private in _private(view, wanted, count, corrected_by):
             rows[index] += private
@@ -208,7 +208,7 @@ def has_later(view: View, series: Source, period: tuple[int, int], height: int) 
         query += " AND time_us >= ? AND time_us < ? AND height > ? LIMIT 1"
         if all_rows(view.connection, query, series_id, view.height, *period, height):
             return True
-    if not (series.bound and (slots := slots_of([series.bound]))):
+    if not (series.private and (slots := slots_of([series.private]))):
         return False
     table = view.lake.samples(slots, *period, after_height=height, height=view.height)
     return any(view.lake.rows(f"SELECT 1 FROM {table} LIMIT 1"))

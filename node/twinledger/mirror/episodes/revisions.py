@@ -67,8 +67,8 @@ def erase_former(view: View, head: Head, store: Connection) -> list[Alarm]:
         if inputs.doubt_us == END_US:  # it has too many sources to list them
             store.execute(delete(episode_schema.alarms).filter_by(**key))
         for source in inputs.sources:
-            if lost := [stretch[:2] for stretch in possibly_used(view, source.bound)]:
-                gone = _erase_alarms(store, key, lost, holes=holes(view, source.bound, head))
+            if lost := [stretch[:2] for stretch in possibly_used(view, source.private)]:
+                gone = _erase_alarms(store, key, lost, holes=holes(view, source.private, head))
                 doubtful += (alarm for alarm in gone if _has_rest(alarm, lost))
             for overhang in (
                 overhang for overhang in source.overhangs if overhang.is_unchecked(head)
@@ -93,7 +93,7 @@ def erase_taken(view: View, track: Track, height: int, store: Connection) -> lis
         taken = [
             (shift.from_us, shift.to_us)
             for source in inputs.sources
-            for shift in shifts.of_series(source.bound, height)
+            for shift in shifts.of_series(source.private, height)
             if shift.is_taken
         ]
         if taken:

@@ -178,7 +178,7 @@ class Roster:
                 pair for readers in self.private.values() for pair in readers.items()
             )
             for source, track in private_readers:
-                if source.bound and any(binding.keep_days for binding in source.bound.bindings):
+                if source.private and any(binding.keep_days for binding in source.private.bindings):
                     self.urgent.add(track.twin_id)
         if is_erasing and self.is_private:
             since = head if self._knows_overhangs else Head()
@@ -329,7 +329,7 @@ class Roster:
         if not self.is_private and (begun := _private_since(inputs)):
             track.until_height = min(track.until_height or begun, begun)
             inputs.sources = [
-                replace(source, bound=None, lost=(), overhangs=(), reopened=())
+                replace(source, private=None, lost=(), overhangs=(), reopened=())
                 for source in inputs.sources
             ]
         if track.until_height:
@@ -343,8 +343,8 @@ class Roster:
                 track,
                 source.unit if source.key == peak_key else track.unit,
             )
-            if source.bound and source.bound.readable:
-                self.private[source.bound.number] = readers
+            if source.private and source.private.readable:
+                self.private[source.private.number] = readers
         self._outdate_changes(view, track)
 
     def _outdate_changes(self, view: View, track: Track) -> None:
@@ -455,7 +455,7 @@ def _digest(all_terms: list[Term], before_height: int) -> str:
 
 def _private_since(inputs: Inputs) -> int:
     return min(
-        (source.bound.bindings[0].begun for source in inputs.sources if source.bound), default=0
+        (source.private.bindings[0].begun for source in inputs.sources if source.private), default=0
     )
 
 
@@ -469,6 +469,8 @@ def _is_corrected(view: View, inputs: Inputs) -> bool:
     def corrected() -> set[int]:
         return {series.number for series in changes.corrected(view, ALWAYS)}
 
-    readable = (source.bound for source in inputs.sources if source.bound and source.bound.readable)
+    readable = (
+        source.private for source in inputs.sources if source.private and source.private.readable
+    )
     is_private = any(series.number in view.once(_is_corrected, corrected) for series in readable)
     return is_private or _has_rows(view, inputs, "corrections")

@@ -122,7 +122,7 @@ def _scanned(view: View, store: Connection, tracks: Sequence[Track], now_us: int
     count = max(READINGS_MAX // sum(len(choice[0].inputs.sources) or 1 for choice in chosen), 1)
     loaded = readings.load(view, [choice[2] for choice in chosen], count)
     for (track, wanted_us, request), (own, end_us) in zip(chosen, loaded, strict=True):
-        private = (source.column for source in track.inputs.sources if source.bound)
+        private = (source.column for source in track.inputs.sources if source.private)
         layer = request.as_recorded
         scanner = Scanner(track.inputs.condition, private)
         pieces, to_us = scanner.scan(own, request.from_us, end_us, now_us, WORK_MAX)

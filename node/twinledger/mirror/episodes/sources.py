@@ -52,7 +52,7 @@ class Source:
         unit: The rule's unit for it.
         eras: Empty if it always had that unit.
         is_double: Whether the model makes doubles of its ints.
-        bound: Its private part.
+        private: Its private part.
         lost: The periods of that part which the view cannot have, each with the reason.
         overhangs: The time after those that the mirror has lost, where they may have had samples.
         reopened: The erased periods that a later binding has. They are not among the `lost`.
@@ -64,7 +64,7 @@ class Source:
     unit: str = ""
     eras: tuple[Era, ...] = ()
     is_double: bool = False
-    bound: ReadableSeries | None = None
+    private: ReadableSeries | None = None
     lost: tuple[tuple[int, int, str], ...] = ()
     overhangs: tuple[Overhang, ...] = ()
     reopened: tuple[Period, ...] = ()

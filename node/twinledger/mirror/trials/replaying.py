@@ -208,9 +208,9 @@ class _Replay:
         report = self._report
         period = self._period
         private = [
-            source.bound
+            source.private
             for source in inputs.sources
-            if source.bound and self._is_private(source.bound)
+            if source.private and self._is_private(source.private)
         ]
         if any(self._as_recorded or gaps.is_closed(view, series, period) for series in private):
             report.blind, report.blind_notes = report.blind + 1, gaps.extra_warnings(view)
