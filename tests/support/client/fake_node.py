@@ -414,6 +414,8 @@ class FakeNode(
         if request.twin_ids or request.page_size == 64:  # a writer asks for models, or ahead
             twins = [twin_service_pb2.Twin(twin_id=each) for each in request.twin_ids]
             return twin_service_pb2.ListTwinsResponse(twins=twins, height=self.ledger.height)
+        if request.sign_off_parties:  # no twin has a sign-off
+            return twin_service_pb2.ListTwinsResponse(height=self.ledger.height)
         self.reads.append(request)
         self._meet(self.read_steps, None, context)
         number = int(request.after_id.removeprefix("twin-") or 0) + 1

@@ -519,7 +519,7 @@ def apply_recovery(
 ) -> FreshNode:
     """Does what `make_folder` does, and gives the node the content of an old node or a backup."""
     source = content_source(content) if content else None
-    unlocked = unlock_content(source, ask) if source and source.is_dir() else None
+    unlocked = unlock_content(source, ask) if source and paths.is_dir(source) else None
     fresh = make_folder(
         recovery,
         folder,

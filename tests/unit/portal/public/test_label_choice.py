@@ -145,7 +145,7 @@ def test_a_migrated_twin_is_blank_until_its_model_is_published_or_withdrawn(mirr
     assert pages == [BLANK, BLANK, None, {"m reported/soh"}]
 
 
-def test_the_file_keeps_its_first_form_until_it_needs_the_second(tmp_path: Path):
+def test_the_file_is_written_in_the_present_version_and_read_back(tmp_path: Path):
     path = tmp_path / settings.FILE_NAME
     withdrawn = SETTINGS.withdrawing(MODULE)
     forms = []
@@ -154,7 +154,7 @@ def test_the_file_keeps_its_first_form_until_it_needs_the_second(tmp_path: Path)
         assert settings.read(path) == each
         stored = json.loads(path.read_text())
         forms.append((stored["version"], "withdrawn_models" in stored))
-    assert forms == [(1, False), (2, True), (1, False)]
+    assert forms == [(3, False), (3, True), (3, False)]
 
 
 @pytest.mark.parametrize("twin_id", ["pack-7", "p", "urn:box.5"])
