@@ -9,9 +9,8 @@ import click
 from scripts.benchmark.chain import BLOCK_US, TIME_US, Chain
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind
-from twinledger.core.consortium.governance import protocol
+from twinledger.core.consortium.governance import plan, protocol
 from twinledger.core.consortium.governance.changes import ChangeProtocol
-from twinledger.core.consortium.governance.plan import agreed_terms_hash
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.consortium.members import load_consortium
 from twinledger.core.execution.prepare import prepare
@@ -21,6 +20,7 @@ from twinledger.core.ledger.block import encode_body
 from twinledger.core.ledger.receipt import Receipt
 from twinledger.v1.operation_pb2 import Operation
 
+_terms_hash: Final = vars(plan).get("ground_of") or plan.agreed_terms_hash  # its name up to 1.2.0
 _PROTOCOL: Final = getattr(protocol, "STABLE_VERSION", max(protocol.KNOWN_VERSIONS))
 """The version of new ledgers. A commit that is compared may have a newer one as a preview."""
 TWINS: Final = 10
@@ -49,7 +49,7 @@ def use_newest_protocol(chain: Chain) -> None:
     """Has the chain's only member vote for the protocol of new ledgers."""
     state = chain.stores.chain
     if (version := _PROTOCOL) > 1:
-        ground = agreed_terms_hash(load_consortium(state), load_protocol(state))
+        ground = _terms_hash(load_consortium(state), load_protocol(state))
         append(chain, [op.propose(ground, ChangeProtocol(version, chain.height + 2))])
         if load_protocol(state).version != version:
             raise click.ClickException(f"the vote for protocol {version} did not pass")

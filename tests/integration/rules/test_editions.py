@@ -79,7 +79,7 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
 
 def test_under_protocol_1_the_second_edition_is_refused_with_the_next_step(world: World):
     assert "it needs protocol 2" in world.refusal
-    assert "--protocol 2" in world.refusal
+    assert "devnet up --protocol" in world.refusal
 
 
 def test_under_protocol_2_a_text_without_an_edition_gets_the_second(world: World):

@@ -22,10 +22,8 @@ pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).resolve().parents[3]
 PARTS = {
-    *("cli", "client", "consensus", "consortium", "demos", "devnet", "execution", "ledger", "node"),
-    *("compiled", "connectors", "credentials", "dtdl", "files", "maintenance", "mirror"),
-    *("predictions", "proofs", "queries", "rule_text", "simulation", "storage", "twins", "v1"),
-    *("inputs", "portal", "segments", "testing"),
+    *("bulk", "cli", "client", "compiled", "connectors", "consensus", "core", "demos", "devnet"),
+    *("ledger", "mirror", "plugins", "portal", "server", "simulation", "system", "testing", "v1"),
 }
 
 
