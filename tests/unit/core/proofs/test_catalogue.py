@@ -35,7 +35,7 @@ def test_the_typescript_client_has_the_present_catalogue():
 
 @pytest.mark.slow
 def test_both_languages_offer_the_same_functions():
-    assert set(evaluated("wording/functions", "Object.keys(module.FUNCTIONS)")) == set(FUNCTIONS)
+    assert set(evaluated("wording/catalogue", "Object.keys(module.CALLABLE)")) == set(FUNCTIONS)
 
 
 def test_every_template_uses_only_what_is_defined_also_in_its_rare_branches():

@@ -54,7 +54,7 @@ function operationWords(operation: Operation, done: boolean): string {
 }
 
 /** What a template can call: the plain functions, and those that use the catalogue themselves. */
-const CALLABLE: typeof FUNCTIONS = {
+export const CALLABLE: typeof FUNCTIONS = {
   ...FUNCTIONS,
   variants,
   describe: (operation: unknown, done: boolean) =>
